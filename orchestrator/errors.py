@@ -35,7 +35,7 @@ class NextStep:
     words: tuple[str, ...]
     kind: Literal["program", "ours", "again"]
 
-    def line(self, inventory: str, typed: Sequence[str] = ()) -> str:
+    def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
         """Return the command as a shell line, or an empty string if it needs an inventory and there is none.
 
         ``typed`` holds the arguments of the command that failed.

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, ValidationError
 from pydantic_core import from_json
 
-NEWER = "written by a newer release; upgrade orchestrator"
+NEWER_RELEASE_MESSAGE = "written by a newer release; upgrade orchestrator"
 _BOM = b"\xef\xbb\xbf"
 
 Model = TypeVar("Model", bound=BaseModel)
@@ -27,7 +27,7 @@ def check_format(number: object, newest: int) -> None:
     if type(number) is not int or number < 1:
         raise FormatError("damaged: it has no valid format number")
     if number > newest:
-        raise NewerFormatError(f"in format {number}, {NEWER}")
+        raise NewerFormatError(f"in format {number}, {NEWER_RELEASE_MESSAGE}")
 
 
 def is_newer(version: str, other: str) -> bool:

@@ -7,9 +7,9 @@ The costs are those of CPython 3.11 and pydantic 2. tests/integration/test_bombs
 them, and that the output of the largest clusters stays below the limit.
 """
 
-WEIGHT_MAX = 80 << 20
+MAX_PARSE_MEMORY_BYTES = 80 << 20
 """The memory limit for parsing one output. Together with the program itself, that is below 150 MB."""
-TOO_HEAVY = f"its output would take more than {WEIGHT_MAX >> 20} MiB of memory"
+MEMORY_LIMIT_MESSAGE = f"its output would take more than {MAX_PARSE_MEMORY_BYTES >> 20} MiB of memory"
 
 _BYTES_PER_CHARACTER, _BYTES_PER_WORD, _BYTES_PER_GROUP = 8, 64, 300
 _BYTES_PER_MODEL, _BYTES_PER_FIELD = 3500, 400
@@ -21,7 +21,7 @@ _FOUR_BYTE_LEADS = range(0xF0, 0xF5)  # the first bytes of characters beyond U+F
 _OTHER_LINE_ENDS = tuple(end.encode() for end in "\x85\u2028\u2029")
 
 
-def weight(text: bytes) -> int:
+def estimate_parse_memory(text: bytes) -> int:
     """Estimate the bytes of memory needed to split a text into lines and words, or to parse it as JSON."""
     outline = text.translate(_OUTLINE_TABLE)
     groups = outline.count(b"\n") + sum(map(text.count, _OTHER_LINE_ENDS))
@@ -31,10 +31,10 @@ def weight(text: bytes) -> int:
     return len(text) * width * _BYTES_PER_CHARACTER + outline.count(b"a ") * _BYTES_PER_WORD + groups * _BYTES_PER_GROUP
 
 
-def model_weight(text: bytes) -> int:
+def estimate_model_memory(text: bytes) -> int:
     """Estimate the bytes of memory needed to validate JSON with a pydantic model, even if every part is invalid.
 
     The estimate holds only if the JSON is parsed before it is validated, because pydantic's `validate_json` copies its
     input into each error.
     """
-    return weight(text) + text.count(b"{") * _BYTES_PER_MODEL + text.count(b",") * _BYTES_PER_FIELD
+    return estimate_parse_memory(text) + text.count(b"{") * _BYTES_PER_MODEL + text.count(b",") * _BYTES_PER_FIELD

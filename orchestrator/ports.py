@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Output
 
 if TYPE_CHECKING:
-    from orchestrator.core.backups.catalog import BackupMetadata, FileFacts, StoredBackup
+    from orchestrator.core.backups.catalog import BackupMetadata, FileFingerprint, StoredBackup
     from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
     from orchestrator.core.model.outcome import ActionOutcome, Command, SettleResult
     from orchestrator.core.transfer.chains import Chain
@@ -47,14 +47,14 @@ class BackupStore(Protocol):
         """The label for an upload's progress display, or empty if this store needs no upload."""
         ...
 
-    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Upload the local file ``part``, verify the stored bytes, and only then publish it as a backup.
 
         Return the backup's address. If this method raises, no backup of that name is created.
         """
         ...
 
-    async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
+    async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
         """Store an additional file of a backup under the name ``file``, as `store` does, and return its address."""
         ...
 
@@ -153,7 +153,7 @@ class Connections:
         """The names of all hosts, with or without a connection."""
         return self.remotes.keys() | self.failures.keys()
 
-    async def look(self, host: str, command: Command) -> Output:
+    async def query(self, host: str, command: Command) -> Output:
         """Run a read-only command on the host, or return the failure of its login."""
         return self.failures[host] if host in self.failures else await self.remotes[host].query(command)
 
@@ -183,7 +183,7 @@ class TransferObserver(Protocol):
         """Report that the host has the whole file or has failed for good. This is not called for a broken stream."""
         ...
 
-    def on_link_failed(self, giver: str, taker: str, why: str) -> None:
+    def on_link_failed(self, sender: str, receiver: str, reason: str) -> None:
         """Report that the sender could not send the file to the receiver."""
         ...
 
@@ -195,14 +195,14 @@ class FileDistributor(Protocol):
         """Return whether there is a connection to the host."""
         ...
 
-    async def received_bytes(self, host: str, load: TransferJob) -> int | ActionOutcome:
+    async def received_bytes(self, host: str, job: TransferJob) -> int | ActionOutcome:
         """Return how many verified bytes of the file the host has.
 
         Return an outcome instead if the host has the whole file, has fenced this attempt or is unreachable.
         """
         ...
 
-    async def distribute(self, chain: Chain, load: TransferJob, witness: TransferObserver) -> None:
+    async def distribute(self, chain: Chain, job: TransferJob, observer: TransferObserver) -> None:
         """Send the file along a chain of hosts, and return when no more data flows.
 
         If this coroutine is cancelled, it leaves no process running.

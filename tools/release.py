@@ -15,9 +15,9 @@ from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
-from orchestrator.core.backups.schedule_status import prometheus
+from orchestrator.core.backups.schedule_status import prometheus_metrics
 from orchestrator.core.model.finding import OVERRIDABLE
-from orchestrator.core.scripts import RELEASED, Scripts
+from orchestrator.core.scripts import RELEASED_DIR, Scripts
 
 ROOT = Path(__file__).parents[1]
 RELEASES = ROOT / "tests/releases"
@@ -92,7 +92,7 @@ def _subclasses(base: type) -> list[Any]:
 
 
 def _metrics() -> list[str]:
-    return re.findall(r"^# TYPE (.*)$", prometheus("cluster", ()), re.MULTILINE)
+    return re.findall(r"^# TYPE (.*)$", prometheus_metrics("cluster", ()), re.MULTILINE)
 
 
 def script_hashes() -> set[str]:
@@ -115,7 +115,7 @@ def _append(path: Path, lines: set[str]) -> None:
 
 
 def main() -> None:
-    hashes = ROOT / "templates" / RELEASED
+    hashes = ROOT / "templates" / RELEASED_DIR
     _append(RELEASES / __version__ / "surface.txt", surface() - recorded(RELEASES.glob("*/surface.txt")))
     _append(hashes / f"{__version__}.sha256", script_hashes() - recorded(hashes.iterdir()))
 

@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.schedules import Terms, wanted
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.model.header import parse_header
+from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
+from orchestrator.core.model.script_header import parse_header
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import KUBLR
 from tests.support import builders
@@ -52,10 +52,10 @@ def with_values(text: str, *excluded: str) -> str:
 
 def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
     """Render the scripts of a scheduled backup and of its verification, with every optional part."""
-    terms = Terms(3600, 1, "/backups", 3, 7, encrypt_to=("age1example",), verify_s=86400)
-    tools = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.1"),)
+    terms = ScheduleSettings(3600, 1, "/backups", 3, 7, encrypt_to=("age1example",), verify_s=86400)
+    tools = (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.1"),)
     views = {name: builders.altered(view, tools=tools) for name, view in builders.masters().items()}
-    files = wanted(builders.inventory(), views, KUBLR, Scripts(templates), templates, terms)["master-1"]
+    files = render_schedule_files(builders.inventory(), views, KUBLR, Scripts(templates), templates, terms)["master-1"]
     # SC2034: both scripts share their first lines, and `backup status` reads a setting from the text.
     head = f"#!/bin/sh\n# shellcheck disable={','.join(EXCLUDED)},SC2034\n"
     return {f"units/{Path(name).name}": head + text for name, text in files.items() if name.endswith(".sh")}

@@ -26,6 +26,6 @@ def build_id() -> str:
     return digest.hexdigest()[:10]
 
 
-def this_release() -> str:
+def release_label() -> str:
     """Return the version and the build ID in the form that messages and reports use."""
     return f"{orchestrator.__version__} (build {build_id()})"

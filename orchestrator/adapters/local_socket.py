@@ -7,7 +7,7 @@ import socket
 from pathlib import Path
 
 
-class SocketConnection(http.client.HTTPConnection):
+class UnixHttpConnection(http.client.HTTPConnection):
     """An HTTP connection to the Unix socket at ``path``."""
 
     def __init__(self, path: Path, timeout_s: float) -> None:

@@ -9,7 +9,7 @@ import orchestrator
 _PACKAGE = Path(orchestrator.__file__).parent
 
 
-def folder(name: str) -> Path:
+def bundled_directory(name: str) -> Path:
     """Return the path of the bundled directory `templates` or `inventories`.
 
     It is inside the package in an installation, and next to the package in a checkout.
@@ -20,7 +20,7 @@ def folder(name: str) -> Path:
 
 def read_templates() -> dict[str, str]:
     """Return the text of every template, keyed by its path relative to `templates`."""
-    root = folder("templates")
+    root = bundled_directory("templates")
     return {
         path.relative_to(root).as_posix(): path.read_text(encoding="utf-8")
         for path in sorted(root.rglob("*"))

@@ -12,13 +12,34 @@ from pydantic.json_schema import GenerateJsonSchema
 from orchestrator.core.backups import inspection  # noqa: F401 - defines documents
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.inventory.fleet import FleetFile
-from orchestrator.core.inventory.schema import DIALECT, inventory_schema, naming
-from orchestrator.core.model.document import documents
+from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
+from orchestrator.core.model.document import document_types
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import fleet, objects, recovery, rehearsal, run_report  # noqa: F401 - they define documents
 from orchestrator.distros import DISTROS
 
-PUBLISHED_NAMES = {"Query": "Look", "RecoveryAction": "Fate", "StepRecord": "Step", "BackupMetadata": "BackupFacts"}
+PUBLISHED_NAMES = {
+    "ApiCheckResult": "Served",
+    "ApiServerResponses": "ApiAnswers",
+    "AttemptRecord": "Attempt",
+    "BackupMetadata": "BackupFacts",
+    "ClusterVerdict": "Verdict",
+    "EncodedFile": "PackedFile",
+    "ExpectedState": "Expected",
+    "PredictedIds": "Ids",
+    "ProgressState": "State",
+    "Query": "Look",
+    "RecoveryAction": "Fate",
+    "ReportTable": "Table",
+    "SnapshotComparison": "Comparison",
+    "StaleObject": "Stale",
+    "StepRecord": "Step",
+    "StoreFingerprint": "Content",
+    "StoredArchive": "Archived",
+    "SuggestedCommand": "WayOn",
+    "TransferCompression": "Packing",
+    "WalPosition": "LogOf",
+}
 """The released name of each schema definition whose class has another name. Users' tools may refer to these."""
 
 
@@ -31,7 +52,7 @@ class _PublishedSchema(GenerateJsonSchema):
 
 def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
     """Return a function that builds each schema, by the schema's name."""
-    models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **dict(documents())}
+    models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **dict(document_types())}
     return {
         "inventory": lambda: inventory_schema(DISTROS),
         "fleet-file": lambda: {**DIALECT, **FleetFile.model_json_schema(), "title": "orchestrator fleet-file"},
@@ -45,5 +66,5 @@ def _output_schema(name: str, model: type[BaseModel]) -> dict[str, Any]:
     for published in definitions.keys() & PUBLISHED_NAMES.values():
         definitions[published]["title"] = published
     if "Inventory" in definitions:
-        schema = naming(DISTROS, schema)
+        schema = with_distribution_names(DISTROS, schema)
     return {**DIALECT, **schema, "title": f"orchestrator {name}"}

@@ -11,11 +11,11 @@ from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
-from orchestrator.cli.session import opened
+from orchestrator.cli.session import connect
 from orchestrator.errors import UsageError, suggest_external
 
 if TYPE_CHECKING:
-    from orchestrator.app.backups.take import Backup
+    from orchestrator.app.backups.take import BackupResult
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
 commands.command("schedule")(schedule)
@@ -28,7 +28,7 @@ def backup(
     inventory: options.Inventory,
     to: Annotated[
         str | None,
-        typer.Option("--to", metavar=options.PLACE, help="DIR, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
+        typer.Option("--to", metavar=options.LOCATION, help="DIR, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
     ] = None,
     all_masters: Annotated[
         bool, typer.Option("--all-masters", help="Compare snapshots of all masters, and keep one.")
@@ -56,9 +56,9 @@ def backup(
 
     Example: orchestrator backup -i cluster.yml --to ~/backups --keep 14
     """
-    from orchestrator.adapters.stores.packed import packing_of
+    from orchestrator.adapters.stores.codec import make_codec_options
     from orchestrator.app.backups import take
-    from orchestrator.app.sources.locations import open_store
+    from orchestrator.app.sources.locations import open_backup_store
     from orchestrator.core.backups.locations import parse_destination
 
     if context.invoked_subcommand:
@@ -72,16 +72,16 @@ def backup(
         if with_secrets and not encrypt_to:
             message = "--with-secrets stores every key of the cluster: name a public key with --encrypt-to"
             raise UsageError(message, suggest_external("orchestrator", "backup", "--help"))
-        encoding = packing_of(compress, encrypt_to or ())
-        store_context = open_store(parse_destination(to), private=bool(encrypt_to))
-        async with store_context as (store, spool), opened(inventory, quiet=quiet) as cluster:
+        encoding = make_codec_options(compress, encrypt_to or ())
+        store_context = open_backup_store(parse_destination(to), private=bool(encrypt_to))
+        async with store_context as (store, spool), connect(inventory, quiet=quiet) as cluster:
             result = await take.back_up(
                 cluster,
                 store,
                 spool,
-                every=all_masters,
-                most=keep,
-                days=keep_days,
+                all_masters=all_masters,
+                keep_count=keep,
+                keep_days=keep_days,
                 packing=encoding,
                 with_secrets=with_secrets,
             )
@@ -90,28 +90,28 @@ def backup(
     run_command(work, inventory)
 
 
-def _print_backup(result: Backup, *, as_json: bool) -> None:
+def _print_backup(result: BackupResult, *, as_json: bool) -> None:
     """Print what was stored.
 
     Raises UnprovenError if the masters' snapshots are not known to agree, or if the secrets archive lacks a master.
     """
-    fields = (result.path, result.facts, result.removed, result.failed, result.compared, result.secrets)
+    fields = (result.path, result.metadata, result.removed, result.failed, result.comparison, result.secrets)
     if as_json:
         from orchestrator.core.report.json_output import backup_json
 
         print_json(backup_json(*fields))
     else:
-        from orchestrator.adapters.screen.reporters import stdout
+        from orchestrator.adapters.screen.reporters import stdout_console
         from orchestrator.adapters.screen.run_tables import print_backup
 
-        print_backup(stdout(), *fields)
+        print_backup(stdout_console(), *fields)
     result.require_proven()
 
 
 @commands.command("list")
 def list_backups(
-    place: Annotated[str, typer.Argument(metavar=options.PLACE, help="DIR, sftp://..., s3://... or MASTER:DIR.")],
-    inventory: options.FileInventory = None,
+    place: Annotated[str, typer.Argument(metavar=options.LOCATION, help="DIR, sftp://..., s3://... or MASTER:DIR.")],
+    inventory: options.OptionalInventory = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -122,23 +122,23 @@ def list_backups(
 
     Example: orchestrator backup list ~/backups
     """
-    from orchestrator.adapters.screen.pieces import print_rows
-    from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app.sources.catalog import backups_at
-    from orchestrator.core.backups.locations import OnHost, parse_location
+    from orchestrator.adapters.screen.layout import print_rows
+    from orchestrator.adapters.screen.reporters import stdout_console
+    from orchestrator.app.sources.catalog import list_backups_at
+    from orchestrator.core.backups.locations import HostLocation, parse_location
     from orchestrator.core.report.backups import backup_rows
     from orchestrator.core.report.json_output import backup_list_json
 
     async def work() -> None:
         location = parse_location(place)
-        if isinstance(location, OnHost):
-            async with opened(inventory, quiet=quiet) as cluster:
-                backups = await backups_at(location, cluster)
+        if isinstance(location, HostLocation):
+            async with connect(inventory, quiet=quiet) as cluster:
+                backups = await list_backups_at(location, cluster)
         else:
-            backups = await backups_at(location, None)
+            backups = await list_backups_at(location, None)
         if as_json:
             print_json(backup_list_json(place, backups))
         else:
-            print_rows(stdout(), backup_rows(backups) or (("no backups here",),))
+            print_rows(stdout_console(), backup_rows(backups) or (("no backups here",),))
 
     run_command(work, inventory)

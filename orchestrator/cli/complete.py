@@ -15,13 +15,13 @@ import typer
 if TYPE_CHECKING:
     from orchestrator.core.inventory.inventory import Inventory
 
-VARIABLE = "ORCHESTRATOR_INVENTORY"
-HERE = "orchestrator.yml"
+INVENTORY_VARIABLE = "ORCHESTRATOR_INVENTORY"
+DEFAULT_INVENTORY = "orchestrator.yml"
 """The inventory in the current directory that is used if neither `-i` nor the environment variable names one."""
-Completion = Callable[[Any, str], list[str]]
+Completer = Callable[[Any, str], list[str]]
 
 
-def _make_completer(list_values: Callable[[Any], Iterable[str]]) -> Completion:
+def _make_completer(list_values: Callable[[Any], Iterable[str]]) -> Completer:
     def complete(context: typer.Context, incomplete: str) -> list[str]:
         try:
             return [value for value in list_values(context) if value.startswith(incomplete)]
@@ -31,7 +31,7 @@ def _make_completer(list_values: Callable[[Any], Iterable[str]]) -> Completion:
     return complete
 
 
-def one_of(*values: str) -> Completion:
+def one_of(*values: str) -> Completer:
     """Return a completer that offers these values."""
     return _make_completer(lambda _: values)
 
@@ -39,7 +39,9 @@ def one_of(*values: str) -> Completion:
 def _load_inventory(context: typer.Context) -> Inventory:
     from orchestrator.adapters.config.inventory_file import load_inventory
 
-    return load_inventory(Path(context.params.get("inventory") or os.environ.get(VARIABLE) or HERE))
+    return load_inventory(
+        Path(context.params.get("inventory") or os.environ.get(INVENTORY_VARIABLE) or DEFAULT_INVENTORY)
+    )
 
 
 def _list_overrides(_: Any) -> Iterable[str]:
@@ -49,12 +51,12 @@ def _list_overrides(_: Any) -> Iterable[str]:
 
 
 def _list_runs(context: typer.Context) -> Iterable[str]:
-    from orchestrator.app.session.ids import cluster_folder
+    from orchestrator.app.session.ids import cluster_directory
 
-    return sorted((path.name for path in cluster_folder(_load_inventory(context).cluster).iterdir()), reverse=True)
+    return sorted((path.name for path in cluster_directory(_load_inventory(context).cluster).iterdir()), reverse=True)
 
 
-masters = _make_completer(lambda context: [host.name for host in _load_inventory(context).masters])
-cluster = _make_completer(lambda context: [_load_inventory(context).cluster])
-overrides = _make_completer(_list_overrides)
-runs = _make_completer(_list_runs)
+master_names = _make_completer(lambda context: [host.name for host in _load_inventory(context).masters])
+cluster_name = _make_completer(lambda context: [_load_inventory(context).cluster])
+override_names = _make_completer(_list_overrides)
+run_ids = _make_completer(_list_runs)

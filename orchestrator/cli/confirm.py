@@ -22,17 +22,17 @@ async def confirm_plan(
     The steps are shown only with ``verbose``. Every object in ``cost_rows`` is listed by name.
     Raises NotConfirmedError unless ``confirm`` is the cluster's name, or the operator types that name on a terminal.
     """
-    from orchestrator.adapters.screen.pieces import print_pairs
+    from orchestrator.adapters.screen.layout import print_pairs
     from orchestrator.adapters.screen.plan_tables import print_plan
-    from orchestrator.adapters.screen.reporters import stderr
+    from orchestrator.adapters.screen.reporters import stderr_console
     from orchestrator.core.report.plan import lost_lines, reboot_lines
 
     with cluster.reporter.suspended():
         brief = not verbose and plan.kind != "finish"  # the steps of a finish list what will be deleted
-        print_plan(stderr(), plan, verbose=verbose, brief=brief, rows=cost_rows)
+        print_plan(stderr_console(), plan, verbose=verbose, brief=brief, resource_costs=cost_rows)
         # Repeat the data loss and the reboots above the prompt, because the plan may have scrolled off the screen.
         if confirm is None and (warnings := (*lost_lines(plan), *reboot_lines(plan))):
-            print_pairs(stderr(), warnings)
+            print_pairs(stderr_console(), warnings)
         await confirm_name(plan.inventory.cluster, confirm)
 
 
@@ -42,7 +42,7 @@ async def confirm_name(name: str, confirm: str | None) -> None:
         confirm = await _prompt(f"Type the cluster's name to confirm ({name}): ")
     if confirm is None:
         raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry("--confirm", name))
-    refuse_other_name(name, confirm)
+    refuse_wrong_name(name, confirm)
 
 
 async def _prompt(question: str) -> str:
@@ -50,15 +50,15 @@ async def _prompt(question: str) -> str:
     import asyncio
 
     from orchestrator.app.session.terminal import ask
-    from orchestrator.engine.stop import interruption
+    from orchestrator.engine.stop import interruption_error
 
     try:
         return await ask(question)
     except asyncio.CancelledError:
-        raise interruption("interrupted: this command has changed nothing") from None
+        raise interruption_error("interrupted: this command has changed nothing") from None
 
 
-def refuse_other_name(name: str, confirm: str | None) -> None:
+def refuse_wrong_name(name: str, confirm: str | None) -> None:
     """Raise NotConfirmedError if ``confirm`` is given and is not the cluster's name."""
     if confirm not in (None, name):
         raise NotConfirmedError(f"not confirmed: the cluster is {name}, not {confirm!r}")

@@ -20,16 +20,16 @@ if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
 
 
-def run_alone(work: Callable[[], None]) -> None:
+def run_sync_command(work: Callable[[], None]) -> None:
     """Run the synchronous body of a command, and handle errors and interruptions like `run_command`."""
     try:
         with _treat_signals_as_ctrl_c():
             work()
     except (KeyboardInterrupt, InterruptedRunError) as error:
-        from orchestrator.engine.stop import interruption
+        from orchestrator.engine.stop import interruption_error
 
         message = error.message if isinstance(error, InterruptedRunError) else "interrupted"
-        fail(interruption(message), None)
+        fail(interruption_error(message), None)
     except OrchestratorError as error:
         fail(error, None)
 
@@ -75,15 +75,15 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except OrchestratorError as error:
         fail(error, inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        from orchestrator.engine.stop import interrupted_a_run, interruption
+        from orchestrator.engine.stop import interruption_error, was_run_interrupted
 
         message, next_step = "interrupted", suggest_retry()
-        if interrupted_a_run():
+        if was_run_interrupted():
             message, next_step = (
                 "aborted; steps already running on hosts will finish on their own",
                 suggest_command("resume"),
             )
-        fail(interruption(message, next_step), inventory)
+        fail(interruption_error(message, next_step), inventory)
 
 
 _json_printed = False
@@ -107,43 +107,43 @@ def warn(text: str) -> None:
 def print_dry_run(plan: Plan, next_step: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
     """Print a plan and the command that would run it."""
     from orchestrator.adapters.screen.plan_tables import print_plan
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.core.report.json_output import plan_json
 
     if as_json:
         print_json(plan_json(plan))
     else:
-        print_plan(stdout(), plan, verbose=verbose, next_step=next_step.line(str(inventory)))
+        print_plan(stdout_console(), plan, verbose=verbose, next_command=next_step.to_shell(str(inventory)))
 
 
-def print_ended(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
+def print_run_result(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
     """Print the result of a run, and then raise the error that keeps the run open, if there is one."""
-    from orchestrator.adapters.screen.reporters import stderr
+    from orchestrator.adapters.screen.reporters import stderr_console
 
     try:
         _print_result(completed, inventory, as_json=as_json)
     except OSError as error:  # a failure to print must not change the run's exit code
         with suppress(OSError):
-            stderr().print(f"cannot write the report: {error.strerror}", soft_wrap=True)
+            stderr_console().print(f"cannot write the report: {error.strerror}", soft_wrap=True)
     if completed.error:
         raise completed.error
 
 
 def _print_result(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.adapters.screen.run_tables import print_evidence, print_result
-    from orchestrator.core.backups.locations import IDENTITY
+    from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 
     if as_json:
         from orchestrator.core.report.json_output import result_json
 
         fields = (completed.plan, completed.result, completed.total_s, completed.evidence, completed.served)
-        print_json(result_json(*fields, page=str(completed.report or "")))
+        print_json(result_json(*fields, report_path=str(completed.report or "")))
     else:
         if completed.evidence and completed.plan.restored:
-            print_evidence(stdout(), completed.plan.restored, completed.evidence)
+            print_evidence(stdout_console(), completed.plan.restored, completed.evidence)
         summary = (completed.plan, completed.result, completed.total_s, inventory, completed.served, completed.report)
-        print_result(stdout(), *summary, identity=os.environ.get(IDENTITY, ""))
+        print_result(stdout_console(), *summary, identity=os.environ.get(IDENTITY_FILE_VARIABLE, ""))
 
 
 def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
@@ -152,12 +152,12 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
     With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
     """
     from orchestrator.adapters.screen.check_tables import print_error
-    from orchestrator.adapters.screen.reporters import stderr
+    from orchestrator.adapters.screen.reporters import stderr_console
 
-    next_step = error.next_step.line(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
+    next_step = error.next_step.to_shell(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
-        print_error(stderr(), error, next_step, log)
+        print_error(stderr_console(), error, next_step, log)
     # Look at sys.argv, because a command with an invalid option fails before `--json` is parsed.
     if "--json" in sys.argv[1:] and not _json_printed:
         from orchestrator.core.report.json_output import error_json
@@ -167,7 +167,7 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
     raise SystemExit(error.exit_code) from error
 
 
-def note_crash() -> None:
+def log_crash() -> None:
     """Write the exception that is being handled to the debug log, and print the log's path."""
     if log := _log_failure("unexpected error"):
         print(f"log: {log}", file=sys.stderr)
@@ -184,7 +184,7 @@ def _log_failure(message: str, *values: object) -> str:
     return str(path or "")
 
 
-def leave(code: int | str) -> NoReturn:
+def flush_and_exit(code: int | str) -> NoReturn:
     """Exit with this code, even if the terminal is gone and buffered output cannot be written.
 
     Python replaces the exit code with 120 if its final flush fails. Redirecting the stream to the null device is the

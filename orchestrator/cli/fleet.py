@@ -9,7 +9,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import print_json, run_alone
+from orchestrator.cli.exit import print_json, run_sync_command
 from orchestrator.errors import OrchestratorError, UsageError
 
 if TYPE_CHECKING:
@@ -26,7 +26,10 @@ def fleet(
     action: Annotated[
         str,
         typer.Argument(
-            metavar="ACTION", help=", ".join(ACTIONS), callback=options.only(*ACTIONS), autocompletion=one_of(*ACTIONS)
+            metavar="ACTION",
+            help=", ".join(ACTIONS),
+            callback=options.choice_validator(*ACTIONS),
+            autocompletion=one_of(*ACTIONS),
         ),
     ],
     file: Annotated[Path, typer.Argument(metavar=options.FILE, help="File that lists the clusters.")],
@@ -66,25 +69,25 @@ def fleet(
         from orchestrator.adapters.screen.reporters import make_reporter
         from orchestrator.app.fleet import dispatch
         from orchestrator.core.inventory.fleet import choose_clusters
-        from orchestrator.core.report.fleet import worst_last
+        from orchestrator.core.report.fleet import sort_worst_last
         from orchestrator.core.text import parse_seconds
-        from orchestrator.core.timeouts import CLUSTER_S
+        from orchestrator.core.timeouts import FLEET_JOB_S
 
         if scheduler and identity:
             raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
         fleet_action = cast("FleetAction", action)
         clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
-        limit_s = parse_seconds(time_limit) if time_limit else CLUSTER_S
-        tasks = dispatch.tasks_of(fleet_action, clusters, etcd, file.parent if scheduler else None)
-        executor = dispatch.dask_workers(scheduler) if scheduler else dispatch.local_processes(fleet_action)
-        max_jobs = jobs or (len(tasks) if scheduler else dispatch.jobs_for(fleet_action))
+        limit_s = parse_seconds(time_limit) if time_limit else FLEET_JOB_S
+        tasks = dispatch.build_tasks(fleet_action, clusters, etcd, file.parent if scheduler else None)
+        executor = dispatch.dask_executor(scheduler) if scheduler else dispatch.local_executor(fleet_action)
+        max_jobs = jobs or (len(tasks) if scheduler else dispatch.default_job_count(fleet_action))
         with make_reporter(quiet=quiet) as reporter:
             results = asyncio.run(dispatch.run_tasks(tasks, executor, max_jobs, limit_s, reporter))
-        _print_results(fleet_action, worst_last(results), junit, as_json=as_json)
-        if error := dispatch.error_of(results):
+        _print_results(fleet_action, sort_worst_last(results), junit, as_json=as_json)
+        if error := dispatch.fleet_error(results):
             raise error
 
-    run_alone(work)
+    run_sync_command(work)
 
 
 def _parse_labels(arguments: Sequence[str]) -> dict[str, str]:
@@ -106,11 +109,11 @@ def _print_results(action: FleetAction, results: Sequence[ClusterResult], junit:
     if as_json:
         print_json(FleetDocument(action=action, clusters=tuple(results)))
     else:
-        from orchestrator.adapters.screen.pieces import print_lines, print_rows
-        from orchestrator.adapters.screen.reporters import stdout
+        from orchestrator.adapters.screen.layout import print_lines, print_rows
+        from orchestrator.adapters.screen.reporters import stdout_console
 
-        print_rows(stdout(), fleet_rows(results))
-        print_lines(stdout(), (fleet_footer(results),))
+        print_rows(stdout_console(), fleet_rows(results))
+        print_lines(stdout_console(), (fleet_footer(results),))
     if junit:
         try:
             junit.write_text(junit_xml(action, results), encoding="utf-8")

@@ -15,7 +15,7 @@ from orchestrator.cli.exit import print_json, run_command
 from orchestrator.errors import UsageError, suggest_command
 
 if TYPE_CHECKING:
-    from orchestrator.app.init.from_master import Found
+    from orchestrator.app.init.from_master import ClusterDiscovery
 
 commands = typer.Typer()
 
@@ -26,7 +26,7 @@ def init(
         str | None, typer.Argument(metavar="[USER@]HOST[:PORT]", help="Any reachable master.", show_default=False)
     ] = None,
     out: Annotated[Path, typer.Option("-o", "--out", metavar=options.FILE, help="Inventory to create.")] = Path(
-        complete.HERE
+        complete.DEFAULT_INVENTORY
     ),
     described: Annotated[
         Path | None,
@@ -44,7 +44,7 @@ def init(
     ] = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar=options.PLACE, help="Backup to read the hosts from, if etcd is down."),
+        typer.Option("--snapshot", metavar=options.LOCATION, help="Backup to read the hosts from, if etcd is down."),
     ] = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
@@ -60,18 +60,18 @@ def init(
 
     async def work() -> None:
         from orchestrator.adapters.screen.reporters import make_reporter
-        from orchestrator.app.init.from_file import read_described
+        from orchestrator.app.init.from_file import draft_from_file
         from orchestrator.core.inventory.login import parse_login
 
         if out.exists():
             raise UsageError(f"{out} already exists: choose another name with -o")
-        converted = await read_described(described, name) if described else None
+        converted = await draft_from_file(described, name) if described else None
         from orchestrator.app.init import from_master
 
         from_master.check_distribution(distribution)
         key_path = str(key.expanduser().absolute()) if key else ""
         if converted:
-            discovery = from_master.Found(converted[0], unknown=converted[1])
+            discovery = from_master.ClusterDiscovery(converted[0], unknown=converted[1])
         elif master is None:
             raise UsageError("name a master, or use --from with a file that lists the hosts")
         elif distribution:
@@ -79,9 +79,11 @@ def init(
         else:
             login = parse_login(master)
             with make_reporter(quiet=quiet) as reporter:
-                backup = await from_master.read_backup(snapshot, reporter) if snapshot else None
-                discovery = await from_master.find_cluster(login, key_path, name, backup, _confirm_host_keys, reporter)
-        draft = from_master.with_choices(discovery.draft, out, name=name, distribution=distribution, key=key_path)
+                backup = await from_master.read_topology(snapshot, reporter) if snapshot else None
+                discovery = await from_master.discover_cluster(
+                    login, key_path, name, backup, _confirm_host_keys, reporter
+                )
+        draft = from_master.apply_options(discovery.draft, out, name=name, distribution=distribution, key=key_path)
         _write_inventory(replace(discovery, draft=draft), out, as_json=as_json)
 
     run_command(work)  # the inventory does not exist yet, so a suggested command cannot name it
@@ -102,17 +104,17 @@ async def _confirm_host_keys(keys: Mapping[str, str]) -> bool:
     return reply == "yes"
 
 
-def _write_inventory(discovery: Found, out: Path, *, as_json: bool) -> None:
+def _write_inventory(discovery: ClusterDiscovery, out: Path, *, as_json: bool) -> None:
     """Write the inventory file, and print what was discovered."""
-    from orchestrator.adapters.screen.pieces import print_pairs
-    from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app.init.from_master import write
-    from orchestrator.core.report.found import found_json, found_lines
+    from orchestrator.adapters.screen.layout import print_pairs
+    from orchestrator.adapters.screen.reporters import stdout_console
+    from orchestrator.app.init.from_master import write_inventory
+    from orchestrator.core.report.init_result import init_json, init_lines
 
-    write(discovery.draft, out)
-    fields = (str(out), discovery.draft, discovery.silent, discovery.unknown)
+    write_inventory(discovery.draft, out)
+    fields = (str(out), discovery.draft, discovery.unreachable, discovery.unknown)
     if as_json:
-        print_json(found_json(*fields))
+        print_json(init_json(*fields))
     else:
-        next_command = suggest_command("check").line(str(out))
-        print_pairs(stdout(), (*found_lines(*fields), ("next", next_command)))
+        next_command = suggest_command("check").to_shell(str(out))
+        print_pairs(stdout_console(), (*init_lines(*fields), ("next", next_command)))

@@ -16,9 +16,9 @@ from typing import Annotated, Any
 
 import typer
 
-from orchestrator.cli.exit import fail, leave, note_crash
+from orchestrator.cli.exit import fail, flush_and_exit, log_crash
 from orchestrator.cli.groups import LazyGroup
-from orchestrator.cli.repeated import repeated_option
+from orchestrator.cli.repeated import find_repeated_option
 from orchestrator.cli.streams import prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external, suggest_retry
 
@@ -68,13 +68,13 @@ def main() -> None:
     Wrong usage exits with 64 instead of Typer's 2, because `plan --detailed-exitcode` uses 2 for its result.
     """
     prepare_streams()
-    sys.argv[1:] = expanded(sys.argv[1:])
+    sys.argv[1:] = expand_tildes(sys.argv[1:])
     if not sys.warnoptions:  # hide the libraries' deprecation warnings; `python -W default` shows them
         warnings.simplefilter("ignore")
     try:
         _start_log()
         command = typer.main.get_command(app)
-        if option := repeated_option(command, sys.argv[1:]):
+        if option := find_repeated_option(command, sys.argv[1:]):
             fail(UsageError(f"{option} is given twice, but takes only one value"), None)
         code = command(prog_name="orchestrator", standalone_mode=False)
     except SystemExit as stop:
@@ -88,13 +88,13 @@ def main() -> None:
         fail(OrchestratorError(f"cannot {operation}: {error.strerror}", suggest_retry()), None)
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
-            note_crash()
+            log_crash()
             raise
         context = getattr(error, "ctx", None)
         path = context.command_path if context else "orchestrator"
         _drop_unlikely_options(error)
         fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")), None)
-    leave(code or 0)
+    flush_and_exit(code or 0)
 
 
 def _start_log() -> None:
@@ -120,6 +120,6 @@ def _drop_unlikely_options(error: Any) -> None:
         error.possibilities = None
 
 
-def expanded(words: list[str]) -> list[str]:
+def expand_tildes(words: list[str]) -> list[str]:
     """Expand the `~` in arguments of the form `--option=~/path`, which shells leave unexpanded."""
     return [re.sub(r"^(--[a-z-]+=)~(?=/)", lambda match: f"{match[1]}{Path.home()}", word) for word in words]

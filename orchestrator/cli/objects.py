@@ -9,19 +9,19 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import print_json, run_alone, warn
-from orchestrator.cli.session import opened, read_alone
+from orchestrator.cli.exit import print_json, run_sync_command, warn
+from orchestrator.cli.session import connect, open_standalone_snapshot
 from orchestrator.errors import RefusedError, UsageError, suggest_external
 
 if TYPE_CHECKING:
-    from orchestrator.app.objects.reading import Found
-    from orchestrator.kubernetes.store import Stored
+    from orchestrator.app.objects.reading import SnapshotObject
+    from orchestrator.kubernetes.store import StoredObject
 
 commands = typer.Typer()
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Only the object with this name.")]
-Everywhere = Annotated[bool, typer.Option("-A", "--all-namespaces", help="All namespaces; the default without -n.")]
-FORMS = ("yaml", "json", "raw")
+AllNamespaces = Annotated[bool, typer.Option("-A", "--all-namespaces", help="All namespaces; the default without -n.")]
+OUTPUT_FORMATS = ("yaml", "json", "raw")
 
 
 @commands.command("ls")
@@ -30,8 +30,8 @@ def ls(
     resource: Annotated[str, typer.Argument(metavar="KIND", help="For example pods; default: count each kind.")] = "",
     name: Name = "",
     namespace: Namespace = "",
-    everywhere: Everywhere = False,
-    inventory: options.FileInventory = None,
+    everywhere: AllNamespaces = False,
+    inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -42,28 +42,30 @@ def ls(
 
     Example: orchestrator snapshot ls backup.db configmaps -n shop
     """
-    from orchestrator.adapters.screen.pieces import print_rows
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.layout import print_rows
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.objects import reading
     from orchestrator.core.report import objects as object_report
 
     def work() -> None:
-        with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            store = reading.open_store(source.path, reporter)
-            (query,) = reading.queries(store, _join_kind_and_name(resource, name), ["" if everywhere else namespace])
-            objects = reading.find(store, [query]) if resource else []
+        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
+            store = reading.open_object_store(source.path, reporter)
+            (query,) = reading.build_queries(
+                store, _join_kind_and_name(resource, name), ["" if everywhere else namespace]
+            )
+            objects = reading.find_objects(store, [query]) if resource else []
         if not resource:
             counts = store.counts
             if as_json:
                 print_json(object_report.counts_json(counts, query.namespace))
             else:
-                print_rows(stdout(), object_report.count_rows(counts, query.namespace))
+                print_rows(stdout_console(), object_report.count_rows(counts, query.namespace))
         elif as_json:
             print_json(object_report.objects_json(objects))
         else:
-            print_rows(stdout(), object_report.object_rows(objects))
+            print_rows(stdout_console(), object_report.object_rows(objects))
 
-    run_alone(work)
+    run_sync_command(work)
 
 
 @commands.command("get")
@@ -72,16 +74,19 @@ def get(
     what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: the whole namespace.")] = "",
     name: Name = "",
     namespace: Namespace = "",
-    everywhere: Everywhere = False,
+    everywhere: AllNamespaces = False,
     out: Annotated[
-        str, typer.Option("-o", "--output", metavar="FORMAT", help="yaml, json or raw.", autocompletion=one_of(*FORMS))
+        str,
+        typer.Option(
+            "-o", "--output", metavar="FORMAT", help="yaml, json or raw.", autocompletion=one_of(*OUTPUT_FORMATS)
+        ),
     ] = "yaml",
     for_apply: Annotated[
         bool, typer.Option("--for-apply", help="Omit what the cluster adds or recreates itself.")
     ] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
-    inventory: options.FileInventory = None,
+    inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     quiet: options.Quiet = False,
 ) -> None:
@@ -92,35 +97,39 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app.objects import reading
-    from orchestrator.app.objects.encryption_keys import masters_keys, read_keys
-    from orchestrator.kubernetes.fields import encryption_of
+    from orchestrator.app.objects.encryption_keys import load_configured_keys, try_fetch_master_keys
+    from orchestrator.kubernetes.fields import encryption_key
 
     def work() -> None:
-        if out not in FORMS:
-            raise UsageError(f"unknown format {out!r} (expected one of {', '.join(FORMS)})")
+        if out not in OUTPUT_FORMATS:
+            raise UsageError(f"unknown format {out!r} (expected one of {', '.join(OUTPUT_FORMATS)})")
         if not what and (everywhere or not namespace):
             next_step = suggest_external("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", next_step)
-        keys = read_keys(encryption_config, opened(inventory, quiet=True))
-        with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            store = reading.open_store(source.path, reporter)
-            (query,) = reading.queries(store, _join_kind_and_name(what, name), ["" if everywhere else namespace], keys)
-            stored = reading.find(store, [query])
+        keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
+        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
+            store = reading.open_object_store(source.path, reporter)
+            (query,) = reading.build_queries(
+                store, _join_kind_and_name(what, name), ["" if everywhere else namespace], keys
+            )
+            stored = reading.find_objects(store, [query])
             if out == "raw":
                 if not show_secrets and any(entry.key.resource == "secrets" for entry in stored):
                     raise UsageError("this is a Secret: add --show-secrets")
                 _print_raw([entry.value for entry in stored])
                 return
             if for_apply and not what:
-                stored = reading.with_namespace(store, stored, namespace)
+                stored = reading.with_namespace_object(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
-        if inventory and not encryption_config and any(encryption_of(entry.value) for entry in stored):
-            keys = masters_keys(opened(inventory, quiet=True))
-        objects = reading.read(stored, keys, secrets=show_secrets)
-        _print_objects(list(reading.applicable(objects, is_named=bool(query.name)) if for_apply else objects), out)
+        if inventory and not encryption_config and any(encryption_key(entry.value) for entry in stored):
+            keys = try_fetch_master_keys(connect(inventory, quiet=True))
+        objects = reading.decode_objects(stored, keys, secrets=show_secrets)
+        _print_objects(
+            list(reading.prepare_for_apply(objects, is_named=bool(query.name)) if for_apply else objects), out
+        )
 
-    run_alone(work)
+    run_sync_command(work)
 
 
 def _join_kind_and_name(kind: str, name: str) -> str:
@@ -137,7 +146,7 @@ def _print_raw(values: list[bytes]) -> None:
     sys.stdout.buffer.flush()
 
 
-def _without_secrets(stored: list[Stored]) -> list[Stored]:
+def _without_secrets(stored: list[StoredObject]) -> list[StoredObject]:
     from orchestrator.core.text import pluralize
 
     non_secrets = [entry for entry in stored if entry.key.resource != "secrets"]
@@ -146,18 +155,18 @@ def _without_secrets(stored: list[Stored]) -> list[Stored]:
     return non_secrets
 
 
-def _print_objects(objects: list[Found], output_format: str) -> None:
+def _print_objects(objects: list[SnapshotObject], output_format: str) -> None:
     """Print the readable objects, and then raise RefusedError if any object was unreadable."""
     import json
 
     from orchestrator.adapters.config.yaml import write_yaml
-    from orchestrator.core.report.objects import unknown_comments
+    from orchestrator.core.report.objects import unknown_field_comments
     from orchestrator.core.text import one_per_line, pluralize, truncate_list
 
     readable = [entry for entry in objects if not entry.fault]
     if output_format == "yaml":
         print(
-            "---\n".join(unknown_comments(entry.unknown) + write_yaml(entry.value) for entry in readable),
+            "---\n".join(unknown_field_comments(entry.unknown) + write_yaml(entry.value) for entry in readable),
             end="",
             flush=True,
         )
@@ -179,7 +188,7 @@ def diff(
     values: Annotated[bool, typer.Option("--values", help="Also show which fields changed, and how.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
-    inventory: options.FileInventory = None,
+    inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -190,26 +199,29 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
-    from orchestrator.adapters.objects.at_rest import Keys
-    from orchestrator.adapters.screen.pieces import print_indented
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.objects.at_rest import EncryptionKeys
+    from orchestrator.adapters.screen.layout import print_preformatted
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.objects import reading
     from orchestrator.app.objects.diff import diff_stores
-    from orchestrator.app.objects.encryption_keys import masters_keys, read_keys
+    from orchestrator.app.objects.encryption_keys import load_configured_keys, try_fetch_master_keys
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
-        keys = read_keys(encryption_config, opened(inventory, quiet=True))
+        keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
         with (
-            read_alone(old, inventory, quiet=quiet) as (old_source, _),
-            read_alone(new, inventory, quiet=quiet) as (new_source, reporter),
+            open_standalone_snapshot(old, inventory, quiet=quiet) as (old_source, _),
+            open_standalone_snapshot(new, inventory, quiet=quiet) as (new_source, reporter),
         ):
 
-            def fetch_keys() -> Keys:
+            def fetch_keys() -> EncryptionKeys:
                 with reporter.suspended():
-                    return masters_keys(opened(inventory, quiet=True))
+                    return try_fetch_master_keys(connect(inventory, quiet=True))
 
-            before, after = reading.open_store(old_source.path, reporter), reading.open_store(new_source.path, reporter)
+            before, after = (
+                reading.open_object_store(old_source.path, reporter),
+                reading.open_object_store(new_source.path, reporter),
+            )
             rows, changed = diff_stores(
                 before,
                 after,
@@ -221,6 +233,6 @@ def diff(
         if as_json:
             print_json(changes_json(rows, changed))
         else:
-            print_indented(stdout(), change_lines(rows, changed))
+            print_preformatted(stdout_console(), change_lines(rows, changed))
 
-    run_alone(work)
+    run_sync_command(work)

@@ -15,7 +15,7 @@ import typer
 from orchestrator.cli import complete
 from orchestrator.errors import UsageError, suggest_external
 
-FILE, NAME, PLACE = "FILE", "NAME", "LOCATION"
+FILE, NAME, LOCATION = "FILE", "NAME", "LOCATION"
 """Placeholders for values in the help."""
 
 
@@ -29,7 +29,7 @@ def _validate_overrides(names: list[str] | None) -> list[str] | None:
     return names
 
 
-def only(*names: str) -> Callable[[str], str]:
+def choice_validator(*names: str) -> Callable[[str], str]:
     """Return a callback that accepts only these values, or an empty string, which selects the default."""
 
     def check(word: str) -> str:
@@ -54,26 +54,26 @@ def _validate_rate(text: str) -> str:
 def _export_identity(path: Path | None) -> Path | None:
     """Put the identity file's path into the environment, where all snapshot readers find it, even in a resumed run."""
     if path:
-        from orchestrator.core.backups.locations import IDENTITY
+        from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 
-        os.environ[IDENTITY] = str(path.expanduser().absolute())
+        os.environ[IDENTITY_FILE_VARIABLE] = str(path.expanduser().absolute())
     return path
 
 
 def _export_host_timeout(text: str) -> str:
     """Validate the timeout and put it into the environment, where all connections find it, even in subprocesses."""
-    from orchestrator.core.timeouts import HOST_TIMEOUT, parse_host_timeout
+    from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, parse_host_timeout
 
     if text:
         try:
             parse_host_timeout(text)
         except UsageError as error:
             raise typer.BadParameter(error.message) from error
-        os.environ[HOST_TIMEOUT] = text
+        os.environ[HOST_TIMEOUT_ENV] = text
     return text
 
 
-def one_snapshot(option: str | None, argument: str | None) -> str | None:
+def optional_snapshot(option: str | None, argument: str | None) -> str | None:
     """Return the snapshot given as an option or as an argument, if any. Raises UsageError if the two differ."""
     if option and argument and option != argument:
         raise UsageError(f"two snapshots are named: {argument} and --snapshot {option}")
@@ -82,7 +82,7 @@ def one_snapshot(option: str | None, argument: str | None) -> str | None:
 
 def required_snapshot(command: str, option: str | None, argument: str | None) -> str:
     """Return the snapshot given as an option or as an argument. Raises UsageError if there is none, or they differ."""
-    if snapshot := one_snapshot(option, argument):
+    if snapshot := optional_snapshot(option, argument):
         return snapshot
     raise UsageError("Missing option '--snapshot'.", suggest_external("orchestrator", command, "--help"))
 
@@ -93,35 +93,35 @@ Inventory = Annotated[
         "-i",
         "--inventory",
         metavar=FILE,
-        envvar=complete.VARIABLE,
+        envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
         show_default=False,
-        default_factory=lambda: Path(complete.HERE),
-        help=f"Inventory of the cluster; default: {complete.HERE}.",
+        default_factory=lambda: Path(complete.DEFAULT_INVENTORY),
+        help=f"Inventory of the cluster; default: {complete.DEFAULT_INVENTORY}.",
     ),
 ]
-MaybeInventory = Annotated[
+InventoryOverride = Annotated[
     Path | None, typer.Option("-i", "--inventory", metavar=FILE, help="Inventory to use instead of the plan's.")
 ]
-FileInventory = Annotated[
+OptionalInventory = Annotated[
     Path | None,
     typer.Option(
         "-i",
         "--inventory",
         metavar=FILE,
-        envvar=complete.VARIABLE,
+        envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
         help="Inventory, for a file on a master.",
     ),
 ]
 SnapshotFile = Annotated[str, typer.Argument(metavar=FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
-Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")]
+Snapshot = Annotated[str, typer.Option("--snapshot", metavar=LOCATION, help="FILE, DIR/, HOST:PATH, URL or latest.")]
 SnapshotOption = Annotated[
-    str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")
+    str | None, typer.Option("--snapshot", metavar=LOCATION, help="FILE, DIR/, HOST:PATH, URL or latest.")
 ]
-SnapshotArgument = Annotated[str | None, typer.Argument(metavar=f"[{PLACE}]", help="The same as --snapshot.")]
-MaybeSnapshot = Annotated[
-    str | None, typer.Option("--snapshot", metavar=PLACE, help="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
+SnapshotArgument = Annotated[str | None, typer.Argument(metavar=f"[{LOCATION}]", help="The same as --snapshot.")]
+OptionalSnapshot = Annotated[
+    str | None, typer.Option("--snapshot", metavar=LOCATION, help="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
 ]
 Identity = Annotated[
     Path | None,
@@ -133,11 +133,11 @@ Strategy = Annotated[
     typer.Option(
         metavar=NAME,
         help="Strategy: aided (default for kublr) or manual.",
-        callback=only("aided", "manual"),
+        callback=choice_validator("aided", "manual"),
         autocompletion=complete.one_of("aided", "manual"),
     ),
 ]
-Tool = Annotated[
+Etcdutl = Annotated[
     Path | None, typer.Option("--etcdutl", metavar=FILE, help="etcdutl binary to send to the masters (manual).")
 ]
 Override = Annotated[
@@ -147,7 +147,7 @@ Override = Annotated[
         metavar=NAME,
         help="Override this check: proceed although it blocks.",
         callback=_validate_overrides,
-        autocompletion=complete.overrides,
+        autocompletion=complete.override_names,
     ),
 ]
 EncryptionConfig = Annotated[
@@ -160,7 +160,7 @@ HostTimeout = Annotated[
 ]
 TakeOver = Annotated[
     str,
-    typer.Option(metavar="RUN", help="Replace this open run if it cannot finish.", autocompletion=complete.runs),
+    typer.Option(metavar="RUN", help="Replace this open run if it cannot finish.", autocompletion=complete.run_ids),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
 Verbose = Annotated[
@@ -175,13 +175,13 @@ Confirm = Annotated[
         "--confirm",
         metavar="CLUSTER",
         help="Confirm with the cluster's name, without a prompt.",
-        autocompletion=complete.cluster,
+        autocompletion=complete.cluster_name,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("-n", "--dry-run", help="Show the plan and exit.")]
 Run = Annotated[
     str | None,
-    typer.Argument(help="Run id; default: the run that holds the masters.", autocompletion=complete.runs),
+    typer.Argument(help="Run id; default: the run that holds the masters.", autocompletion=complete.run_ids),
 ]
 LimitRate = Annotated[
     str,
@@ -202,7 +202,7 @@ Late = Annotated[
         "--late",
         metavar="HOST",
         help="Continue without this master for now.",
-        autocompletion=complete.masters,
+        autocompletion=complete.master_names,
     ),
 ]
 Without = Annotated[
@@ -211,7 +211,7 @@ Without = Annotated[
         "--without",
         metavar="HOST",
         help="Leave out this permanently lost host.",
-        autocompletion=complete.masters,
+        autocompletion=complete.master_names,
     ),
 ]
 Gone = Annotated[
@@ -224,12 +224,12 @@ Destroyed = Annotated[
         "--destroyed",
         metavar="HOST",
         help="Confirm that the old disk of --without HOST is gone.",
-        autocompletion=complete.masters,
+        autocompletion=complete.master_names,
     ),
 ]
 
 
-def answers(volumes_done: bool) -> frozenset[str]:
+def confirmation_flags(volumes_done: bool) -> frozenset[str]:
     """Return the flags with which the operator has answered a run's prompts in advance."""
     return frozenset(("--volumes-done",)) if volumes_done else frozenset()
 

@@ -8,8 +8,8 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_plan
-from orchestrator.cli.exit import print_ended, print_json, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.exit import print_json, print_run_result, run_command
+from orchestrator.cli.session import connect
 
 commands = typer.Typer()
 
@@ -17,7 +17,9 @@ commands = typer.Typer()
 @commands.command()
 def put_back(
     inventory: options.Inventory,
-    archive: Annotated[str, typer.Option("--from", metavar=options.PLACE, help="Archive of `backup --with-secrets`.")],
+    archive: Annotated[
+        str, typer.Option("--from", metavar=options.LOCATION, help="Archive of `backup --with-secrets`.")
+    ],
     identity: options.Identity = None,
     dry_run: options.DryRun = False,
     without: options.Without = None,
@@ -33,28 +35,28 @@ def put_back(
 
     Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
     """
-    from orchestrator.adapters.screen.pieces import print_lines, print_rows
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.layout import print_lines, print_rows
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.restore import put_back as putting_back
     from orchestrator.app.runs import execute
-    from orchestrator.core.backups.host_changes import change_rows
+    from orchestrator.core.backups.host_changes import file_state_rows
 
     async def work() -> None:
         completed = None
-        async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
+        async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
             planned = await putting_back.plan_put_back(cluster, archive, inventory)
             if not as_json:
-                print_rows(stdout(), change_rows(planned.states, planned.without))
+                print_rows(stdout_console(), file_state_rows(planned.states, planned.not_in_archive))
             if planned.plan and not dry_run:
                 await confirm_plan(cluster, planned.plan, confirm, verbose)
                 completed = await execute.run_plan(cluster, planned.plan)
         if completed:
-            print_ended(completed, inventory, as_json=as_json)
+            print_run_result(completed, inventory, as_json=as_json)
         elif as_json:
             from orchestrator.core.report.json_output import put_back_json
 
-            print_json(put_back_json(planned.states, planned.without))
+            print_json(put_back_json(planned.states, planned.not_in_archive))
         elif not planned.plan:
-            print_lines(stdout(), ("nothing to write: every path is as in the archive",))
+            print_lines(stdout_console(), ("nothing to write: every path is as in the archive",))
 
     run_command(work, inventory)

@@ -11,17 +11,17 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.confirm import confirm_name, refuse_other_name
-from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
-from orchestrator.cli.session import opened, read_alone
+from orchestrator.cli.confirm import confirm_name, refuse_wrong_name
+from orchestrator.cli.exit import fail, print_json, run_command, run_sync_command, warn
+from orchestrator.cli.session import connect, open_standalone_snapshot
 from orchestrator.errors import NextStep, UsageError, suggest_external
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from orchestrator.app.objects.recover import RecoverySession
-    from orchestrator.app.objects.recovery_source import Wanted
-    from orchestrator.core.objects.recovery import Recovery
+    from orchestrator.app.objects.recovery_source import RecoveryRequest
+    from orchestrator.core.objects.recovery import RecoveryPlan
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
@@ -101,7 +101,7 @@ def recover(
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
     from orchestrator.app.objects.recover import RecoverySession, session_on_master
-    from orchestrator.app.objects.recovery_source import Wanted
+    from orchestrator.app.objects.recovery_source import RecoveryRequest
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
@@ -109,7 +109,7 @@ def recover(
         fail(UsageError("name an object, a kind, a namespace with -n, or labels with -l"), None)
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         fail(UsageError("-o accepts only yaml, and cannot be combined with --json or --replace"), None)
-    selection = Wanted(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
+    selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
     common_options = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
     common_options += ["-i", str(inventory)] if inventory.exists() else []
     common_options += ["--snapshot", snapshot, *(word for name in selection.overrides for word in ("--override", name))]
@@ -118,7 +118,7 @@ def recover(
     arguments = _Arguments(selection, tuple(common_options), confirm, dry_run, as_json, bool(out), show_secrets)
 
     async def through_master() -> None:
-        connection = opened(inventory, quiet=quiet, confirm=confirm)
+        connection = connect(inventory, quiet=quiet, confirm=confirm)
         with _explain_interruption():
             async with session_on_master(snapshot, connection, encryption_config) as session:
                 await _recover(session, arguments)
@@ -127,15 +127,15 @@ def recover(
         import asyncio
 
         from orchestrator.adapters.objects.kubectl import Kubectl
-        from orchestrator.app.objects.encryption_keys import read_keys
+        from orchestrator.app.objects.encryption_keys import load_configured_keys
 
-        keys = read_keys(encryption_config, opened(inventory, quiet=True))
-        with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
-            refuse_other_name(api.cluster, confirm)
+        keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
+        with open_standalone_snapshot(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
+            refuse_wrong_name(api.cluster, confirm)
             asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), arguments))
 
     if kubeconfig:
-        run_alone(lambda: through_kubectl(kubeconfig))
+        run_sync_command(lambda: through_kubectl(kubeconfig))
     else:
         run_command(through_master, inventory)
 
@@ -144,7 +144,7 @@ def recover(
 class _Arguments:
     """The parsed arguments of `recover`."""
 
-    selection: Wanted
+    selection: RecoveryRequest
     common_options: tuple[str, ...]  # options for a follow-up `recover` with the same snapshot and cluster
     confirm: str | None
     dry_run: bool
@@ -158,13 +158,13 @@ def _explain_interruption() -> Iterator[None]:
     """Turn a cancellation into an error that says to repeat the command, because a recovery has no run to resume."""
     from asyncio import CancelledError
 
-    from orchestrator.engine.stop import interruption
+    from orchestrator.engine.stop import interruption_error
 
     try:
         yield
     except CancelledError as error:
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
-        raise interruption(message) from error
+        raise interruption_error(message) from error
 
 
 def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
@@ -176,74 +176,80 @@ def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
 
 async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
     """Run the recovery with a prompt for the cluster's name, and print the plan or the result."""
-    from orchestrator.adapters.screen.pieces import print_pairs
-    from orchestrator.adapters.screen.reporters import stderr, stdout
-    from orchestrator.app.objects.recover import export_error
+    from orchestrator.adapters.screen.layout import print_pairs
+    from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
+    from orchestrator.app.objects.recover import manifest_export_error
     from orchestrator.app.objects.recovery_apply import recovery_error
-    from orchestrator.core.objects.recovery import Outcome
-    from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
+    from orchestrator.core.objects.recovery import RecoveryOutcome
+    from orchestrator.core.report.recovery import recovery_json, recovery_lines, recovery_result_lines
 
     address, name = session.snapshot.address, session.cluster_name
 
-    def plan_lines(recovery: Recovery) -> tuple[tuple[str, str], ...]:
+    def plan_lines(recovery: RecoveryPlan) -> tuple[tuple[str, str], ...]:
         return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, arguments))
 
-    async def confirm(recovery: Recovery) -> None:
+    async def confirm(recovery: RecoveryPlan) -> None:
         with session.reporter.suspended():
-            print_pairs(stderr(), plan_lines(recovery))
+            print_pairs(stderr_console(), plan_lines(recovery))
             await confirm_name(name, arguments.confirm)
 
     is_preview = arguments.dry_run or arguments.as_yaml
     recovery, outcome = await session.recover(arguments.selection, None if is_preview else confirm)
     if arguments.as_yaml:
         with session.reporter.suspended():
-            print_pairs(stderr(), plan_lines(recovery))
+            print_pairs(stderr_console(), plan_lines(recovery))
             _print_manifests(recovery, secrets=arguments.show_secrets)
-        if error := export_error(recovery):
+        if error := manifest_export_error(recovery):
             raise error
         return
     if arguments.as_json:
         print_json(recovery_json(address, name, recovery, outcome))
     elif outcome is None:
-        print_pairs(stdout(), plan_lines(recovery))
+        print_pairs(stdout_console(), plan_lines(recovery))
     else:
-        hints = () if recovery.missing else _hint_lines(recovery, arguments)
-        print_pairs(stdout(), (*result_lines(recovery, outcome), *hints))
-    missing_objects_step = next(iter(_follow_up_commands(recovery, arguments).values())) if recovery.missing else None
-    if not arguments.dry_run and (error := recovery_error(recovery, outcome or Outcome({}), missing_objects_step)):
+        hints = () if recovery.missing_dependencies else _hint_lines(recovery, arguments)
+        print_pairs(stdout_console(), (*recovery_result_lines(recovery, outcome), *hints))
+    missing_objects_step = (
+        next(iter(_follow_up_commands(recovery, arguments).values())) if recovery.missing_dependencies else None
+    )
+    if not arguments.dry_run and (
+        error := recovery_error(recovery, outcome or RecoveryOutcome({}), missing_objects_step)
+    ):
         raise error
 
 
-def _follow_up_commands(recovery: Recovery, arguments: _Arguments) -> dict[str, NextStep]:
+def _follow_up_commands(recovery: RecoveryPlan, arguments: _Arguments) -> dict[str, NextStep]:
     """Return the commands that recover related objects, keyed by a description of those objects."""
-    from orchestrator.core.report.recovery import following_words
+    from orchestrator.core.report.recovery import further_recoveries
 
     return {
         subject: suggest_external("orchestrator", "recover", *what, *arguments.common_options)
-        for subject, what in following_words(recovery)
+        for subject, what in further_recoveries(recovery)
     }
 
 
-def _hint_lines(recovery: Recovery, arguments: _Arguments) -> list[tuple[str, str]]:
+def _hint_lines(recovery: RecoveryPlan, arguments: _Arguments) -> list[tuple[str, str]]:
     commands_by_subject = _follow_up_commands(recovery, arguments).items()
     return [
-        row for subject, step in commands_by_subject for row in (("then", f"recover {subject}:"), ("", step.line("")))
+        row
+        for subject, step in commands_by_subject
+        for row in (("then", f"recover {subject}:"), ("", step.to_shell("")))
     ]
 
 
-def _print_manifests(recovery: Recovery, *, secrets: bool) -> None:
+def _print_manifests(recovery: RecoveryPlan, *, secrets: bool) -> None:
     """Print the objects that the cluster lacks as YAML, for `kubectl apply` or Git."""
     from orchestrator.adapters.config.yaml import write_yaml
     from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction
 
     manifests = []
-    for item in recovery.written:
-        if item.fate is RecoveryAction.RECONNECT and item.key.resource == VOLUMES:
+    for item in recovery.items_to_write:
+        if item.action is RecoveryAction.RECONNECT and item.key.resource == VOLUMES:
             warn(f"volume {item.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
-        elif item.key.resource == "secrets" and item.fate is RecoveryAction.CREATE and not secrets:
+        elif item.key.resource == "secrets" and item.action is RecoveryAction.CREATE and not secrets:
             warn(f"Secret {item.key.full_name} left out: add --show-secrets")
-        elif item.fate is RecoveryAction.CREATE:
+        elif item.action is RecoveryAction.CREATE:
             manifests.append(dict(item.value))
-        if item.later_owners or (item.fate is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
+        if item.pending_owners or (item.action is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
             warn(f"{item.key.resource} {item.key.full_name} gets its owner reference only without -o")
     print("---\n".join(map(write_yaml, manifests)), end="", flush=True)

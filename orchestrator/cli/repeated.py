@@ -9,7 +9,7 @@ import typer
 from typer.core import TyperGroup
 
 
-def repeated_option(command: Any, words: Sequence[str]) -> str:
+def find_repeated_option(command: Any, words: Sequence[str]) -> str:
     """Return the first single-valued option that is given two different values, or an empty string."""
     options = {name: option for option in command.params if option.param_type_name == "option" for name in option.opts}
     values: dict[str, str] = {}
@@ -18,7 +18,7 @@ def repeated_option(command: Any, words: Sequence[str]) -> str:
         if word == "--":
             break
         if isinstance(command, TyperGroup) and (subcommand := command.get_command(typer.Context(command), word)):
-            return repeated_option(subcommand, list(rest))
+            return find_repeated_option(subcommand, list(rest))
         for name, value in _options_in(word):
             option = options.get(name)
             if option is None or option.is_flag or option.count:

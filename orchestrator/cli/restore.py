@@ -11,8 +11,8 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import fail, print_dry_run, print_ended, print_json, run_command
-from orchestrator.cli.session import opened, with_any_snapshot
+from orchestrator.cli.exit import fail, print_dry_run, print_json, print_run_result, run_command
+from orchestrator.cli.session import connect, with_optional_snapshot
 from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ commands = typer.Typer()
 def check(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
-    snapshot: options.MaybeSnapshot = None,
+    snapshot: options.OptionalSnapshot = None,
     identity: options.Identity = None,
     override: options.Override = None,
     without: options.Without = None,
@@ -45,29 +45,29 @@ def check(
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
     from orchestrator.adapters.screen.check_tables import print_findings
-    from orchestrator.adapters.screen.pieces import print_next, print_text
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.layout import print_next_command, print_text
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.restore.diagnosis import diagnose_cluster
 
     async def work() -> None:
-        connection = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_any_snapshot(options.one_snapshot(snapshot, place), connection) as (cluster, source):
+        connection = connect(inventory, quiet=quiet, without=without, gone=gone)
+        async with with_optional_snapshot(options.optional_snapshot(snapshot, place), connection) as (cluster, source):
             checked, diagnosis = await diagnose_cluster(
                 cluster, source, frozenset(override or ()), take_over, identity, compare_data=compare_data
             )
-            hosts = (*checked.seen.views, *checked.seen.silent)
-            next_command = diagnosis.command.line(str(inventory), sys.argv[1:])
+            hosts = (*checked.observation.facts_by_host, *checked.observation.unreachable)
+            next_command = diagnosis.command.to_shell(str(inventory), sys.argv[1:])
             with cluster.reporter.suspended():
                 if as_json:
                     from orchestrator.core.report.json_output import check_json
 
                     print_json(check_json(checked.findings, hosts, diagnosis.sentence, next_command))
                 else:
-                    print_findings(stdout(), checked.findings, hosts)
-                    print_text(stdout(), diagnosis.sentence, "diagnosis: ")
-            checked.refuse(cluster.inventory, take_over, diagnosis.command)
+                    print_findings(stdout_console(), checked.findings, hosts)
+                    print_text(stdout_console(), diagnosis.sentence, "diagnosis: ")
+            checked.require_passed(cluster.inventory, take_over, diagnosis.command)
         if not as_json:
-            print_next(stdout(), next_command)
+            print_next_command(stdout_console(), next_command)
 
     run_command(work, inventory)
 
@@ -83,7 +83,7 @@ def plan(
         typer.Option("--runbook", metavar="FILE", help="Save the plan as commands to type by hand (Markdown)."),
     ] = None,
     strategy: options.Strategy = "",
-    etcdutl: options.Tool = None,
+    etcdutl: options.Etcdutl = None,
     identity: options.Identity = None,
     override: options.Override = None,
     without: options.Without = None,
@@ -106,11 +106,14 @@ def plan(
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
     from orchestrator.app.restore import planning, saved_plan
-    from orchestrator.app.sources.access import with_snapshot
+    from orchestrator.app.sources.access import connect_with_snapshot
 
     async def work() -> None:
-        connection = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_snapshot(options.required_snapshot("plan", snapshot, place), connection) as (cluster, source):
+        connection = connect(inventory, quiet=quiet, without=without, gone=gone)
+        async with connect_with_snapshot(options.required_snapshot("plan", snapshot, place), connection) as (
+            cluster,
+            source,
+        ):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
             planned = await make(cluster, source, frozenset(override or ()), inventory)
         restore_plan = planned.plan
@@ -129,10 +132,17 @@ def plan(
             print_json(plan_json(restore_plan, planned.rows))
         else:
             from orchestrator.adapters.screen.plan_tables import print_plan
-            from orchestrator.adapters.screen.reporters import stdout
+            from orchestrator.adapters.screen.reporters import stdout_console
 
-            next_command, rows = next_step.line(str(inventory)), planned.rows if diff else ()
-            print_plan(stdout(), restore_plan, verbose=verbose, brief=summary, next_step=next_command, rows=rows)
+            next_command, rows = next_step.to_shell(str(inventory)), planned.rows if diff else ()
+            print_plan(
+                stdout_console(),
+                restore_plan,
+                verbose=verbose,
+                brief=summary,
+                next_command=next_command,
+                resource_costs=rows,
+            )
         if detailed_exitcode:
             raise typer.Exit(2)
 
@@ -145,7 +155,7 @@ def restore(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     strategy: options.Strategy = "",
-    etcdutl: options.Tool = None,
+    etcdutl: options.Etcdutl = None,
     identity: options.Identity = None,
     override: options.Override = None,
     without: options.Without = None,
@@ -170,11 +180,11 @@ def restore(
     """
     from orchestrator.app.restore import planning
     from orchestrator.app.runs import execute
-    from orchestrator.app.sources.access import with_snapshot
+    from orchestrator.app.sources.access import connect_with_snapshot
 
     async def work() -> None:
-        connection = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        async with with_snapshot(options.required_snapshot("restore", snapshot, place), connection) as (
+        connection = connect(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
+        async with connect_with_snapshot(options.required_snapshot("restore", snapshot, place), connection) as (
             cluster,
             source,
         ):
@@ -194,9 +204,13 @@ def restore(
             await confirm_plan(cluster, restore_plan, confirm, verbose, planned.rows if diff else ())
             await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
             completed = await execute.run_plan(
-                cluster, restore_plan, snapshot=source.path, answers=options.answers(volumes_done), limit=limit_rate
+                cluster,
+                restore_plan,
+                snapshot=source.path,
+                answers=options.confirmation_flags(volumes_done),
+                limit=limit_rate,
             )
-        print_ended(completed, inventory, as_json=as_json)
+        print_run_result(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -204,7 +218,7 @@ def restore(
 @commands.command()
 def apply(
     planfile: Annotated[Path, typer.Argument(help="Plan saved by `plan -o`.")],
-    inventory: options.MaybeInventory = None,
+    inventory: options.InventoryOverride = None,
     identity: options.Identity = None,
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
@@ -223,20 +237,20 @@ def apply(
     from orchestrator.app.runs import execute
 
     async def work() -> None:
-        async with opened(
+        async with connect(
             inventory or restore_plan.inventory,
             quiet=quiet,
             without=without,
             gone=restore_plan.inventory.gone,
             confirm=confirm,
         ) as cluster:
-            await saved_plan.refuse_stale(cluster, restore_plan)
+            await saved_plan.refuse_stale_plan(cluster, restore_plan)
             await confirm_plan(cluster, restore_plan, confirm, verbose)
             await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
             completed = await execute.run_plan(
-                cluster, restore_plan, answers=options.answers(volumes_done), limit=limit_rate
+                cluster, restore_plan, answers=options.confirmation_flags(volumes_done), limit=limit_rate
             )
-        print_ended(completed, inventory_path, as_json=as_json)
+        print_run_result(completed, inventory_path, as_json=as_json)
 
     try:
         restore_plan = saved_plan.read_plan(planfile)
@@ -249,9 +263,9 @@ def apply(
 
 def _restore_command(restore_plan: Plan, snapshot: str, identity: Path | None) -> NextStep:
     """Return the `restore` command that has the same options as the plan."""
-    from orchestrator.app.restore.planning import check_options, method_options
+    from orchestrator.app.restore.planning import selection_options, strategy_options
 
-    extra = check_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
-    extra += method_options(restore_plan.strategy, restore_plan.tool)
+    extra = selection_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
+    extra += strategy_options(restore_plan.strategy, restore_plan.tool)
     extra += ["--identity", str(identity)] if identity else []
     return suggest_command("restore", *extra)

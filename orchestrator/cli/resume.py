@@ -8,8 +8,8 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_dry_run, print_ended, run_command
-from orchestrator.cli.session import opened, with_any_snapshot
+from orchestrator.cli.exit import print_dry_run, print_run_result, run_command
+from orchestrator.cli.session import connect, with_optional_snapshot
 from orchestrator.errors import suggest_command
 
 commands = typer.Typer()
@@ -19,7 +19,7 @@ commands = typer.Typer()
 def resume(
     inventory: options.Inventory,
     run: options.Run = None,
-    snapshot: options.MaybeSnapshot = None,
+    snapshot: options.OptionalSnapshot = None,
     identity: options.Identity = None,
     late: options.Late = None,
     without: options.Without = None,
@@ -41,19 +41,19 @@ def resume(
     from orchestrator.app.runs import execute
 
     async def work() -> None:
-        connection = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
-        async with with_any_snapshot(snapshot, connection) as (cluster, source):
+        connection = connect(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
+        async with with_optional_snapshot(snapshot, connection) as (cluster, source):
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
             path = source.path if source else None
             completed = await execute.resume(
                 cluster,
                 run,
                 snapshot=path,
-                answers=options.answers(volumes_done),
+                answers=options.confirmation_flags(volumes_done),
                 limit=limit_rate,
                 confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose),
             )
-        print_ended(completed, inventory, as_json=as_json)
+        print_run_result(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -66,7 +66,7 @@ def restart_workers(
         typer.Option(
             metavar=options.NAME,
             help="reboot, pods or services; default: the policy.",
-            callback=options.only("reboot", "pods", "services"),
+            callback=options.choice_validator("reboot", "pods", "services"),
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
     ] = "",
@@ -88,18 +88,18 @@ def restart_workers(
     from orchestrator.app.runs import execute, workers
 
     async def work() -> None:
-        async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
+        async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-            unfinished = await workers.open_workers_run(cluster)
+            unfinished = await workers.find_run_awaiting_workers(cluster)
             if unfinished:
                 completed = await execute.resume(
                     cluster, unfinished.run, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
                 )
             else:
-                workers_plan = await workers.plan_workers(workers.with_restart(cluster, restart))
+                workers_plan = await workers.plan_workers(workers.with_restart_policy(cluster, restart))
                 await confirm_plan(cluster, workers_plan, confirm, verbose)
                 completed = await execute.run_plan(cluster, workers_plan)
-        print_ended(completed, inventory, as_json=as_json)
+        print_run_result(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -107,7 +107,7 @@ def restart_workers(
 @commands.command()
 def join(
     host: Annotated[
-        str, typer.Argument(help="Master whose etcd member is new or has failed.", autocompletion=complete.masters)
+        str, typer.Argument(help="Master whose etcd member is new or has failed.", autocompletion=complete.master_names)
     ],
     inventory: options.Inventory,
     dry_run: options.DryRun = False,
@@ -131,14 +131,14 @@ def join(
 
     async def work() -> None:
         completed = None
-        async with opened(inventory, quiet=quiet, confirm=confirm, master=host) as cluster:
+        async with connect(inventory, quiet=quiet, confirm=confirm, master=host) as cluster:
             plan = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
             if not dry_run:
                 await confirm_plan(cluster, plan, confirm, verbose)
                 completed = await execute.run_plan(cluster, plan)
-                await joining.tell_result(cluster, plan, host)
+                await joining.report_agent_result(cluster, plan, host)
         if completed:
-            print_ended(completed, inventory, as_json=as_json)
+            print_run_result(completed, inventory, as_json=as_json)
         else:
             print_dry_run(plan, suggest_command("join", host), inventory, as_json, verbose)
 

@@ -9,7 +9,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.exit import print_json, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.session import connect
 from orchestrator.errors import UsageError, suggest_command
 
 commands = typer.Typer()
@@ -43,21 +43,25 @@ def salvage(
             raise UsageError(f"{to} already exists: choose another name")
         if etcd and not etcd.is_file():
             raise UsageError(f"--etcd {etcd} is not a file")
-        async with opened(inventory, quiet=quiet) as cluster:
+        async with connect(inventory, quiet=quiet) as cluster:
             if only:
                 cluster.inventory.host(only)  # rejects an unknown host
             result = await salvaging.salvage(cluster, to, only, etcd)
         if as_json:
             from orchestrator.core.report.json_output import salvage_json
 
-            print_json(salvage_json(str(result.path), result.facts, result.candidates, result.failed, result.silent))
+            print_json(
+                salvage_json(str(result.path), result.metadata, result.candidates, result.failed, result.unreachable)
+            )
         else:
-            from orchestrator.adapters.screen.pieces import print_pairs
-            from orchestrator.adapters.screen.reporters import stdout
+            from orchestrator.adapters.screen.layout import print_pairs
+            from orchestrator.adapters.screen.reporters import stdout_console
             from orchestrator.core.backups.salvage import salvage_lines
 
-            lines = salvage_lines(str(result.path), result.facts, result.candidates, result.failed, result.silent)
-            next_command = suggest_command("plan", "--snapshot", str(result.path)).line(str(inventory))
-            print_pairs(stdout(), (*lines, ("next", next_command)))
+            lines = salvage_lines(
+                str(result.path), result.metadata, result.candidates, result.failed, result.unreachable
+            )
+            next_command = suggest_command("plan", "--snapshot", str(result.path)).to_shell(str(inventory))
+            print_pairs(stdout_console(), (*lines, ("next", next_command)))
 
     run_command(work, inventory)

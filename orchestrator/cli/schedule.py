@@ -9,8 +9,8 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_plan
-from orchestrator.cli.exit import print_ended, print_json, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.exit import print_json, print_run_result, run_command
+from orchestrator.cli.session import connect
 from orchestrator.errors import OrchestratorError, UsageError
 
 
@@ -50,12 +50,12 @@ def schedule(
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
-    from orchestrator.adapters.screen.pieces import print_lines
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.layout import print_lines
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.adapters.stores.age import read_public_keys
     from orchestrator.app.backups import schedules
     from orchestrator.app.runs import execute
-    from orchestrator.core.backups.schedules import Terms, folder_of, parse_period, parse_unit
+    from orchestrator.core.backups.schedules import ScheduleSettings, backup_directory, parse_period, parse_unit
 
     async def work() -> None:
         if folder:
@@ -67,23 +67,23 @@ def schedule(
             )
         completed, period, keys = None, parse_period(every), read_public_keys(encrypt_to or ())
         verify_s = parse_period(verify, weekly=True) if verify else 0
-        async with opened(inventory, quiet=quiet) as cluster:
-            directory = folder_of(cluster.inventory.cluster, folder)
-            terms = None if remove else Terms(period, on, directory, keep, keep_days, unit, keys, verify_s)
+        async with connect(inventory, quiet=quiet) as cluster:
+            directory = backup_directory(cluster.inventory.cluster, folder)
+            terms = None if remove else ScheduleSettings(period, on, directory, keep, keep_days, unit, keys, verify_s)
             planned = await schedules.plan_schedule(cluster, terms, inventory)
             if not as_json:
-                print_lines(stdout(), planned.diffs)
+                print_lines(stdout_console(), planned.diffs)
             if planned.plan and not dry_run:
                 await confirm_plan(cluster, planned.plan, confirm, verbose)
                 completed = await execute.run_plan(cluster, planned.plan)
         if completed:
-            print_ended(completed, inventory, as_json=as_json)
+            print_run_result(completed, inventory, as_json=as_json)
         elif as_json:
             from orchestrator.core.report.json_output import schedule_json
 
             print_json(schedule_json(planned.diffs))
         elif not planned.plan:
-            print_lines(stdout(), ("nothing to change: the schedule is already in place",))
+            print_lines(stdout_console(), ("nothing to change: the schedule is already in place",))
 
     run_command(work, inventory)
 
@@ -110,10 +110,10 @@ def status(
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
-    from orchestrator.adapters.screen.pieces import print_lines, print_pairs
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.layout import print_lines, print_pairs
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.backups import schedules
-    from orchestrator.app.sources.schedules import look_at_schedules
+    from orchestrator.app.sources.schedules import query_schedules
     from orchestrator.core.backups import schedule_status
     from orchestrator.core.text import parse_seconds
 
@@ -124,37 +124,39 @@ def status(
             if not nagios:
                 raise
             reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
-            print_lines(stdout(), (f"ETCD BACKUP UNKNOWN - {reason}",))
+            print_lines(stdout_console(), (f"ETCD BACKUP UNKNOWN - {reason}",))
             raise typer.Exit(3) from error
 
     async def report_status() -> None:
-        async with opened(inventory, quiet=quiet or nagios) as cluster:
-            schedules_by_host, unreachable = await look_at_schedules(cluster)
+        async with connect(inventory, quiet=quiet or nagios) as cluster:
+            schedules_by_host, unreachable = await query_schedules(cluster)
             name = cluster.inventory.cluster
-        statuses = schedule_status.statuses(schedules_by_host.values())
+        statuses = schedule_status.backup_statuses(schedules_by_host.values())
         if prometheus:
             is_up = {host.name: host.name in schedules_by_host for host in cluster.inventory.masters}
-            schedules.write_metrics(prometheus, schedule_status.prometheus(name, statuses, is_up))
+            schedules.write_metrics(prometheus, schedule_status.prometheus_metrics(name, statuses, is_up))
         if nagios:
             warn_s, critical_s = parse_seconds(warn_after), parse_seconds(critical_after)
-            result = schedule_status.nagios(statuses, unreachable, warn_after_s=warn_s, critical_after_s=critical_s)
-            print_lines(stdout(), (result.line,))
+            result = schedule_status.nagios_result(
+                statuses, unreachable, warn_after_s=warn_s, critical_after_s=critical_s
+            )
+            print_lines(stdout_console(), (result.line,))
             raise typer.Exit(result.code)
         if as_json:
             from orchestrator.core.report.json_output import backup_status_json
 
             print_json(backup_status_json(statuses, unreachable))
         else:
-            print_pairs(stdout(), schedule_status.status_lines(statuses, unreachable))
+            print_pairs(stdout_console(), schedule_status.status_lines(statuses, unreachable))
 
     run_command(work, inventory)
 
 
 def _check_directory(directory: str) -> None:
     """Raise UsageError for a path with characters that are special in a systemd unit or in a shell."""
-    from orchestrator.core.inventory.values import host_path
+    from orchestrator.core.inventory.values import validate_host_path
 
     try:
-        host_path(directory)
+        validate_host_path(directory)
     except ValueError as error:
         raise UsageError(f"--folder: {error}") from error

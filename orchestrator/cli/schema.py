@@ -12,7 +12,7 @@ from orchestrator.errors import UsageError, suggest_external
 commands = typer.Typer()
 
 
-def names() -> list[str]:
+def schema_names() -> list[str]:
     """Return the names of all schemas, for shell completion."""
     from orchestrator.app.schemas import schemas
 
@@ -22,7 +22,7 @@ def names() -> list[str]:
 @commands.command()
 def schema(
     name: Annotated[
-        str, typer.Argument(help="inventory, saved-plan, or the kind of a JSON output.", autocompletion=names)
+        str, typer.Argument(help="inventory, saved-plan, or the kind of a JSON output.", autocompletion=schema_names)
     ],
 ) -> None:
     """Print the JSON Schema of a file format or of JSON output.

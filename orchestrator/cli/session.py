@@ -7,19 +7,19 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.cli.complete import HERE
-from orchestrator.cli.confirm import refuse_other_name
+from orchestrator.cli.complete import DEFAULT_INVENTORY
+from orchestrator.cli.confirm import refuse_wrong_name
 from orchestrator.errors import OrchestratorError
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
-    from orchestrator.app.session.local_snapshot import Located
+    from orchestrator.app.session.local_snapshot import ReadableSnapshot
     from orchestrator.core.inventory.inventory import Inventory
     from orchestrator.ports import Reporter
 
 
 @asynccontextmanager
-async def opened(
+async def connect(
     inventory: Path | Inventory | None,
     *,
     quiet: bool,
@@ -51,9 +51,9 @@ async def opened(
 
     import_notes: list[str] = []
     if inventory is None or isinstance(inventory, Path):
-        inventory = load_inventory(inventory or Path(HERE), import_notes.append)
+        inventory = load_inventory(inventory or Path(DEFAULT_INVENTORY), import_notes.append)
     inventory = inventory.leave_out(without or ()).without_members(gone or ())
-    refuse_other_name(inventory.cluster, confirm)
+    refuse_wrong_name(inventory.cluster, confirm)
     if master:
         inventory.master(master)
     with make_reporter(quiet=quiet) as reporter:
@@ -64,32 +64,32 @@ async def opened(
                 yield cluster
             except OrchestratorError as error:
                 if cluster.remotes:
-                    from orchestrator.app.runs.outage import add_what_is_down
+                    from orchestrator.app.runs.outage import record_down_components
 
-                    await add_what_is_down(cluster, error)
+                    await record_down_components(cluster, error)
                 raise
 
 
 @asynccontextmanager
-async def with_any_snapshot(
+async def with_optional_snapshot(
     snapshot: str | None, connection: AbstractAsyncContextManager[Cluster]
-) -> AsyncIterator[tuple[Cluster, Located | None]]:
+) -> AsyncIterator[tuple[Cluster, ReadableSnapshot | None]]:
     """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
     if snapshot:  # without a snapshot, `check` starts faster by not importing the readers
-        from orchestrator.app.sources.access import with_snapshot
+        from orchestrator.app.sources.access import connect_with_snapshot
 
-        async with with_snapshot(snapshot, connection) as (cluster, source):
+        async with connect_with_snapshot(snapshot, connection) as (cluster, source):
             yield cluster, source
     else:
         async with connection as cluster:
             yield cluster, None
 
 
-def read_alone(
+def open_standalone_snapshot(
     snapshot: str, inventory: Path | None, *, quiet: bool
-) -> AbstractContextManager[tuple[Located, Reporter]]:
+) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
     """Open a snapshot for a command that needs no cluster. It connects to hosts only if the file is on one of them."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.sources.access import standalone_snapshot
 
-    return standalone_snapshot(snapshot, opened(inventory, quiet=quiet), lambda: make_reporter(quiet=quiet))
+    return standalone_snapshot(snapshot, connect(inventory, quiet=quiet), lambda: make_reporter(quiet=quiet))

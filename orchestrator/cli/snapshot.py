@@ -8,9 +8,9 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import objects, options
-from orchestrator.cli.exit import print_json, run_alone
+from orchestrator.cli.exit import print_json, run_sync_command
 from orchestrator.cli.groups import CommandGroup
-from orchestrator.cli.session import read_alone
+from orchestrator.cli.session import open_standalone_snapshot
 from orchestrator.errors import RefusedError
 
 commands = typer.Typer(
@@ -25,7 +25,7 @@ DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's default cluster token, not
 @commands.command("verify")
 def verify(
     file: options.SnapshotFile,
-    inventory: options.FileInventory = None,
+    inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -36,11 +36,11 @@ def verify(
 
     Example: orchestrator snapshot verify backup.db
     """
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.objects import inspection
 
     def work() -> None:
-        with read_alone(file, inventory, quiet=quiet) as (source, reporter):
+        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
             verification = inspection.verify_file(source, reporter)
         if as_json:
             from orchestrator.core.backups.inspection import verification_json
@@ -49,19 +49,19 @@ def verify(
         else:
             from orchestrator.adapters.screen.snapshot_tables import print_verification
 
-            print_verification(stdout(), verification)
+            print_verification(stdout_console(), verification)
         if not verification.is_whole:
             raise RefusedError(
                 f"{file} is damaged or incomplete: take another backup, or copy this one again from where it was saved"
             )
 
-    run_alone(work)
+    run_sync_command(work)
 
 
 @commands.command("inspect")
 def inspect(
     file: options.SnapshotFile,
-    inventory: options.FileInventory = None,
+    inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     initial_cluster: Annotated[
         str | None, typer.Option(metavar="NAME=URL,...", help="Predict the ids of these members.")
@@ -79,11 +79,11 @@ def inspect(
 
     Example: orchestrator snapshot inspect backup.db --json
     """
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.app.objects import inspection
 
     def work() -> None:
-        with read_alone(file, inventory, quiet=quiet) as (source, reporter):
+        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
             details = inspection.inspect_file(
                 source, reporter, initial_cluster=initial_cluster, token=token, bump=bump_revision
             )
@@ -92,9 +92,9 @@ def inspect(
         else:
             from orchestrator.adapters.screen.snapshot_tables import print_inspection
 
-            print_inspection(stdout(), details, time.time())
+            print_inspection(stdout_console(), details, time.time())
 
-    run_alone(work)
+    run_sync_command(work)
 
 
 commands.command(

@@ -10,17 +10,17 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.exit import print_json, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.session import connect
 from orchestrator.errors import suggest_command
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
-    from orchestrator.core.report.outlook import Outlook
+    from orchestrator.core.report.run_status import StatusSummary
 
 commands = typer.Typer()
-LAST_RUNS = 5
+RECENT_RUN_COUNT = 5
 """The number of runs that `status` lists if none is open."""
-WATCH_EVERY_S = 5.0
+WATCH_INTERVAL_S = 5.0
 
 
 @commands.command()
@@ -44,11 +44,11 @@ def status(
     from asyncio import CancelledError
 
     async def work() -> None:
-        async with opened(inventory, quiet=quiet, workers_later=True) as cluster:
+        async with connect(inventory, quiet=quiet, workers_later=True) as cluster:
             previous = await _show_status(cluster, inventory, run, as_json=as_json, verbose=verbose)
             with suppress(CancelledError):  # Ctrl-C is the normal way to stop watching
                 while watch and previous and previous.is_open:
-                    await cluster.clock.sleep(WATCH_EVERY_S)
+                    await cluster.clock.sleep(WATCH_INTERVAL_S)
                     previous = await _show_status(
                         cluster, inventory, run, as_json=as_json, verbose=verbose, previous=previous
                     )
@@ -63,22 +63,22 @@ async def _show_status(
     *,
     as_json: bool,
     verbose: int,
-    previous: Outlook | None = None,
-) -> Outlook | None:
+    previous: StatusSummary | None = None,
+) -> StatusSummary | None:
     """Print the state of the run and return its outlook. If no run is open, print the recent runs and return None.
 
     The text output is skipped if the outlook is the same as ``previous``.
     """
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.adapters.screen.run_tables import print_status
     from orchestrator.app.runs import listing
 
-    run_and_plan = await listing.find_with_plan(cluster, run)
+    run_and_plan = await listing.find_run_and_plan(cluster, run)
     if run_and_plan is None:
-        await _show_runs(cluster, inventory, LAST_RUNS, as_json=as_json)
+        await _show_runs(cluster, inventory, RECENT_RUN_COUNT, as_json=as_json)
         return None
     state, plan = run_and_plan
-    unreachable = tuple(sorted(cluster.opened.failures))
+    unreachable = tuple(sorted(cluster.connections.failures))
     outlook, events = await listing.assess_run(cluster, state, plan)
     if as_json:
         from orchestrator.core.report.json_output import status_json
@@ -86,7 +86,7 @@ async def _show_status(
         print_json(status_json(plan, state.records, state.claims, outlook, events, state.undone_by, unreachable))
     elif previous is None or previous.sentence != outlook.sentence:
         shown_events = events if verbose else ()
-        console = stdout()
+        console = stdout_console()
         if previous and console.is_terminal:
             console.clear()
         print_status(console, plan, state.records, state.claims, inventory, outlook, shown_events, unreachable)
@@ -106,7 +106,7 @@ def runs(
     """
 
     async def work() -> None:
-        async with opened(inventory, quiet=quiet, workers_later=True) as cluster:
+        async with connect(inventory, quiet=quiet, workers_later=True) as cluster:
             await _show_runs(cluster, inventory, None, as_json=as_json)
 
     run_command(work, inventory)
@@ -114,33 +114,36 @@ def runs(
 
 async def _show_runs(cluster: Cluster, inventory: Path, limit: int | None, *, as_json: bool) -> None:
     """Print the newest ``limit`` runs, or all runs if it is None, and the services that are down."""
-    from orchestrator.adapters.screen.check_tables import print_down
-    from orchestrator.adapters.screen.pieces import print_lines
-    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.adapters.screen.check_tables import print_stopped_components
+    from orchestrator.adapters.screen.layout import print_lines
+    from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.adapters.screen.run_tables import print_runs
-    from orchestrator.app.runs.listing import look_back
+    from orchestrator.app.runs.listing import read_history
     from orchestrator.app.runs.outage import down_in_cluster
     from orchestrator.core.report.runs import runs_json
 
-    history, down = await look_back(cluster, limit), await down_in_cluster(cluster)
-    unreachable = tuple(sorted(cluster.opened.failures))
+    history, down = await read_history(cluster, limit), await down_in_cluster(cluster)
+    unreachable = tuple(sorted(cluster.connections.failures))
     if as_json:
         print_json(runs_json(cluster.inventory.cluster, history, unreachable, down))
         return
     heading = f"{'Last runs' if limit else 'Runs'} on {cluster.inventory.cluster}"
     heading = f"No run is open. {heading}" if limit else heading
     title = f"{heading}:" if history.runs or history.unreadable else f"{heading}: none"
-    print_runs(stdout(), title, history, cluster.clock.time(), inventory, unreachable)
-    print_down(stdout(), down)
+    print_runs(stdout_console(), title, history, cluster.clock.time(), inventory, unreachable)
+    print_stopped_components(stdout_console(), down)
     if limit:
-        print_lines(stdout(), ("", f"To check the cluster's health: {suggest_command('check').line(str(inventory))}"))
+        print_lines(
+            stdout_console(),
+            ("", f"To check the cluster's health: {suggest_command('check').to_shell(str(inventory))}"),
+        )
 
 
 @commands.command()
 def report(
     inventory: options.Inventory,
     run: Annotated[
-        str | None, typer.Argument(help="Run id; default: the newest run.", autocompletion=complete.runs)
+        str | None, typer.Argument(help="Run id; default: the newest run.", autocompletion=complete.run_ids)
     ] = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -154,15 +157,17 @@ def report(
     """
 
     async def work() -> None:
-        from orchestrator.adapters.screen.pieces import print_pairs
-        from orchestrator.adapters.screen.reporters import stdout
+        from orchestrator.adapters.screen.layout import print_pairs
+        from orchestrator.adapters.screen.reporters import stdout_console
         from orchestrator.app.runs import reports
 
-        async with opened(inventory, quiet=quiet) as cluster:
-            run_report, page = await reports.make_again(cluster, run)
+        async with connect(inventory, quiet=quiet) as cluster:
+            run_report, page = await reports.regenerate_report(cluster, run)
         if as_json:
             print_json(run_report)
         else:
-            print_pairs(stdout(), tuple((path.suffix[1:], str(path)) for path in sorted(page.parent.glob("report.*"))))
+            print_pairs(
+                stdout_console(), tuple((path.suffix[1:], str(path)) for path in sorted(page.parent.glob("report.*")))
+            )
 
     run_command(work, inventory)

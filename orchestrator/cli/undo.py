@@ -13,15 +13,15 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_dry_run, print_ended, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.exit import print_dry_run, print_run_result, run_command
+from orchestrator.cli.session import connect
 from orchestrator.errors import NextStep, suggest_command
 
 if TYPE_CHECKING:
-    from orchestrator.app.restore.undo import Kind, Undoing
+    from orchestrator.app.restore.undo import PlannedUndo, UndoKind
 
 commands = typer.Typer()
-COMMANDS: dict[Kind, str] = {
+HELP_BY_COMMAND: dict[UndoKind, str] = {
     "abort": "Undo a restore before its point of no return. Restarts the stopped services on the old data.",
     "rollback": "Undo a restore after its point of no return. Restarts all masters on their old data.",
     "finish": "Delete the old data and files that a proven run kept. Afterwards, the run cannot be rolled back.",
@@ -37,7 +37,7 @@ _DEFAULT_RUNS = {
 }
 
 
-def command_of(kind: Kind) -> Callable[..., None]:
+def make_command(kind: UndoKind) -> Callable[..., None]:
     """Build the Typer command function for `abort`, `rollback`, `finish` or `unlock`."""
 
     def command(
@@ -58,14 +58,14 @@ def command_of(kind: Kind) -> Callable[..., None]:
 
         async def work() -> None:
             completed = None
-            async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
+            async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
                 planned = await undoing.plan_undo(cluster, kind, run, frozenset(override or ()))
                 if not dry_run:
                     await confirm_plan(cluster, planned.plan, confirm, verbose)
                     await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-                    completed = await undoing.carry_out(planned, answers=options.answers(volumes_done))
+                    completed = await undoing.execute_undo(planned, answers=options.confirmation_flags(volumes_done))
             if completed:
-                print_ended(completed, inventory, as_json=as_json)
+                print_run_result(completed, inventory, as_json=as_json)
             else:
                 print_dry_run(planned.plan, _real_run_command(planned, run, without or ()), inventory, as_json, verbose)
 
@@ -75,25 +75,25 @@ def command_of(kind: Kind) -> Callable[..., None]:
     return command
 
 
-def _signature(command: Callable[..., None], kind: Kind) -> inspect.Signature:
+def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signature:
     """Return the signature that Typer sees: each command has its own default run, and only `rollback` has overrides."""
     signature = inspect.signature(command, eval_str=True)
     parameters = dict(signature.parameters)
-    argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.runs)
+    argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.run_ids)
     parameters["run"] = parameters["run"].replace(annotation=Annotated[str | None, argument])
     if kind != "rollback":
         del parameters["override"]
     return signature.replace(parameters=list(parameters.values()))
 
 
-def _real_run_command(undoing: Undoing, run: str | None, without: Sequence[str]) -> NextStep:
+def _real_run_command(undoing: PlannedUndo, run: str | None, without: Sequence[str]) -> NextStep:
     """Return the command that performs the undo that a dry run has shown."""
     flags = [word for name in undoing.plan.overrides for word in ("--override", name)]
     flags += [word for name in without for word in ("--without", name)]
     # Without a run id, `finish` also deletes the files of earlier undos. Adding the id would thus change the plan.
-    named = () if undoing.others and not run else (undoing.plan.undoes,)
+    named = () if undoing.other_runs and not run else (undoing.plan.undoes,)
     return suggest_command(undoing.kind, *named, *flags)
 
 
-for _kind, _summary in COMMANDS.items():
-    commands.command(_kind, help=f"{_summary}\n\nExample: orchestrator {_kind} -i cluster.yml")(command_of(_kind))
+for _kind, _summary in HELP_BY_COMMAND.items():
+    commands.command(_kind, help=f"{_summary}\n\nExample: orchestrator {_kind} -i cluster.yml")(make_command(_kind))

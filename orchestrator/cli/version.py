@@ -17,15 +17,15 @@ def show_version() -> None:
 
     Example: orchestrator version
     """
-    print(versions())
+    print(format_versions())
 
 
-def versions() -> str:
+def format_versions() -> str:
     """Return the versions of the orchestrator, Python, the operating system and the main packages, one per line."""
-    from orchestrator.adapters.build import this_release
+    from orchestrator.adapters.build import release_label
 
     system = f"{platform.system()} {platform.release()} {platform.machine()}"
-    lines = [f"orchestrator {this_release()}", f"python {platform.python_version()}", system]
+    lines = [f"orchestrator {release_label()}", f"python {platform.python_version()}", system]
     return "\n".join((*lines, *(f"{name} {_package_version(name)}" for name in PACKAGES)))
 
 

@@ -12,12 +12,12 @@ from orchestrator.core.model.call import Exec, Script
 if TYPE_CHECKING:
     from orchestrator.core.model.plan import Phase
 
-FOLDER = "host/"
-INCLUDED = "lib/"
+SCRIPT_DIR = "host/"
+LIBRARY_DIR = "lib/"
 """The directory of fragments that scripts include. A fragment does not run on its own."""
-RELEASED = "released/"
+RELEASED_DIR = "released/"
 """The directory with one file per release, which lists the sha256 of each rendered script in sha256sum's format."""
-FUNCTIONS = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
+FUNCTION_TEMPLATES = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
 """The templates with the shell functions that fence older attempts and start actions, in the order of loading."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """The only template syntax that the scripts use. Compiling them with Jinja would take as long as an SSH login."""
@@ -32,23 +32,23 @@ class Scripts(Mapping[str, str]):
 
     def __init__(self, templates: Mapping[str, str]) -> None:
         self._templates = templates
-        names = [name.removeprefix(FOLDER) for name in templates if name.startswith(FOLDER)]
-        self._names = [name for name in names if not name.startswith(INCLUDED)]
+        names = [name.removeprefix(SCRIPT_DIR) for name in templates if name.startswith(SCRIPT_DIR)]
+        self._names = [name for name in names if not name.startswith(LIBRARY_DIR)]
         self._texts: dict[str, str] = {}
 
     def __getitem__(self, name: str) -> str:
         if name not in self._texts:
             if name not in self._names:
                 raise KeyError(name)
-            self._texts[name] = self._render(FOLDER + name)
+            self._texts[name] = self._render(SCRIPT_DIR + name)
         return self._texts[name]
 
-    def is_ours(self, name: str, text: str) -> bool:
+    def is_genuine(self, name: str, text: str) -> bool:
         """Return whether this release or an earlier one has exactly this script under this name."""
         if self.get(name) == text:
             return True
         line = f"{hashlib.sha256(text.encode(errors='replace')).hexdigest()}  {name}"
-        return any(line in sums.splitlines() for path, sums in self._templates.items() if path.startswith(RELEASED))
+        return any(line in sums.splitlines() for path, sums in self._templates.items() if path.startswith(RELEASED_DIR))
 
     def _render(self, name: str) -> str:
         return _INCLUDE.sub(lambda match: self._render(match[1]), self._templates[name])
@@ -60,7 +60,7 @@ class Scripts(Mapping[str, str]):
         return len(self._names)
 
 
-def calls_of(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
+def host_calls(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
     """Yield every command and script that the phases run on hosts, except the operator's hooks."""
     for phase in phases:
         probes = [phase.requires, phase.barrier]
@@ -69,7 +69,7 @@ def calls_of(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
         yield from (step.act for step in phase.steps if isinstance(step.act, Exec | Script))
 
 
-def used_by(phases: Iterable[Phase], scripts: Mapping[str, str]) -> dict[str, str]:
+def scripts_used_by(phases: Iterable[Phase], scripts: Mapping[str, str]) -> dict[str, str]:
     """Return the scripts that the phases refer to. A plan stores exactly the scripts that it runs."""
-    names = {call.file for call in calls_of(phases) if isinstance(call, Script)}
+    names = {call.file for call in host_calls(phases) if isinstance(call, Script)}
     return {name: scripts[name] for name in sorted(names)}

@@ -90,13 +90,13 @@ def to_int(text: str) -> int: ...
 
 
 @overload
-def to_int(text: str, otherwise: T) -> int | T: ...
+def to_int(text: str, default: T) -> int | T: ...
 
 
-def to_int(text: str, otherwise: object = 0) -> object:
+def to_int(text: str, default: object = 0) -> object:
     """Parse a non-negative integer that a host printed. Return ``default`` if the text is anything else."""
     digits = text.strip()
-    return int(digits) if re.fullmatch(r"[0-9]{1,18}", digits) else otherwise
+    return int(digits) if re.fullmatch(r"[0-9]{1,18}", digits) else default
 
 
 def printable(text: str) -> str:

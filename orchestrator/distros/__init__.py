@@ -6,32 +6,37 @@ Each distribution combines one way of running etcd with one way of running the c
 from types import MappingProxyType
 
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.distros.control_kublr import ControlKublr
-from orchestrator.distros.control_pods import ControlPods
-from orchestrator.distros.control_units import ControlUnits
-from orchestrator.distros.etcd_either import EtcdEither
-from orchestrator.distros.etcd_kublr import EtcdKublr
-from orchestrator.distros.etcd_unit import EtcdUnit
-from orchestrator.distros.pair import Pair
+from orchestrator.distros.control_kublr import KublrControlPlane
+from orchestrator.distros.control_pods import StaticPodControlPlane
+from orchestrator.distros.control_units import SystemdControlPlane
+from orchestrator.distros.etcd_kublr import KublrEtcd
+from orchestrator.distros.etcd_pod_or_unit import PodOrUnitEtcd
+from orchestrator.distros.etcd_unit import SystemdEtcd
+from orchestrator.distros.pair import ComposedDistro
 
-KUBLR = Pair(
-    EtcdKublr(),
-    ControlKublr(),
-    new_master="let Kublr set up the machine first",
+KUBLR = ComposedDistro(
+    KublrEtcd(),
+    KublrControlPlane(),
+    new_master_instructions="let Kublr set up the machine first",
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
 )
-KUBEADM = Pair(
-    EtcdEither(),
-    ControlPods(),
+KUBEADM = ComposedDistro(
+    PodOrUnitEtcd(),
+    StaticPodControlPlane(),
     renewal=("kubeadm", "certs", "renew", "all"),
-    new_master="a new machine joins by kubeadm. Delete its old Node; then run this on {other} as root, and the command "
-    'that it prints on {new}: kubeadm token create --print-join-command --certificate-key "$(kubeadm init phase '
-    'upload-certs --upload-certs | tail -n 1)"',
+    new_master_instructions=(
+        "a new machine joins by kubeadm. Delete its old Node; then run this on {other} as root, and the "
+        "command "
+        'that it prints on {new}: kubeadm token create --print-join-command --certificate-key "$(kubeadm init phase '
+        'upload-certs --upload-certs | tail -n 1)"'
+    ),
 )
-SYSTEMD = Pair(
-    EtcdUnit(),
-    ControlUnits(),
-    new_master="install etcd there first, with its unit, its certificates and an `initial-cluster` that lists it",
+SYSTEMD = ComposedDistro(
+    SystemdEtcd(),
+    SystemdControlPlane(),
+    new_master_instructions=(
+        "install etcd there first, with its unit, its certificates and an `initial-cluster` that lists it"
+    ),
 )
 DISTROS: dict[str, Distro] = {"kublr": KUBLR, "kubeadm": KUBEADM, "systemd": SYSTEMD}

@@ -26,7 +26,7 @@ _SEPARATORS, _MASKS = " ;&|()", "\ue000\ue001\ue002\ue003\ue004\ue005"
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::-([^${}]*))?\})")
 
 
-class Expansions:
+class ExpansionBudget:
     """A limit on how much text variable expansion may add to one pod or unit.
 
     Without the limit, a few variables that refer to each other repeatedly could exhaust the laptop's memory.
@@ -41,9 +41,9 @@ class Expansions:
         return value if self._characters_left >= 0 else reference
 
 
-def programs(words: Sequence[str]) -> Iterator[str]:
+def started_executables(words: Sequence[str]) -> Iterator[str]:
     """Yield the names of the executables that a command line starts, skipping shells and wrappers such as `env`."""
-    if script := script_of(words):
+    if script := inline_script_words(words):
         previous = ";"
         for word in script:
             if previous in _COMMAND_STARTS and word not in _COMMAND_STARTS and "=" not in word:
@@ -57,7 +57,7 @@ def programs(words: Sequence[str]) -> Iterator[str]:
             return
 
 
-def behind_shell(words: tuple[str, ...]) -> tuple[str, ...]:
+def unwrap_shell(words: tuple[str, ...]) -> tuple[str, ...]:
     """Return the command inside `sh -c`, if the shell runs nothing else, as in Red Hat's etcd.service.
 
     Any other command line is returned unchanged.
@@ -70,14 +70,14 @@ def behind_shell(words: tuple[str, ...]) -> tuple[str, ...]:
     return words
 
 
-def script_of(words: Sequence[str]) -> tuple[str, ...]:
+def inline_script_words(words: Sequence[str]) -> tuple[str, ...]:
     """Return the words of the script in `sh -c SCRIPT`, or nothing for any other command line."""
     if not words or posixpath.basename(words[0]) not in SHELLS:
         return ()
     return shell_words(next((word for option, word in pairwise(words) if re.fullmatch("-[a-z]*c", option)), ""))
 
 
-def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
+def literal_assignments(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the variables that a script sets to literal text.
 
     Yield nothing if the script has branches, because it is unknown which of them will run.
@@ -90,10 +90,10 @@ def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
 
 
-def variables_of(script: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
+def script_variables(script: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that a script's commands see. A value that is only known at run time is left as `$NAME`."""
-    literals, variables = dict(assigned(script)), dict(environment)
-    for name, _, value in (word.partition("=") for command in commands(script) for word in _assignments(command)):
+    literals, variables = dict(literal_assignments(script)), dict(environment)
+    for name, _, value in (word.partition("=") for command in split_commands(script) for word in _assignments(command)):
         match = _VARIABLE.fullmatch(value)
         keeps_value = match and name in match.groups()[:2] and variables.get(name)  # as in NAME=${NAME:-DEFAULT}
         if not keeps_value:
@@ -107,12 +107,12 @@ def _assignments(command: Sequence[str]) -> Iterable[str]:
     return takewhile(lambda word: "=" in word, command)
 
 
-def commands(script: Sequence[str]) -> Iterator[tuple[str, ...]]:
+def split_commands(script: Sequence[str]) -> Iterator[tuple[str, ...]]:
     """Split the words of a script into its simple commands."""
     return (tuple(words) for is_between, words in groupby(script, _COMMAND_STARTS.__contains__) if not is_between)
 
 
-def expanded(word: str, variables: Mapping[str, str], expansions: Expansions) -> str:
+def expand_shell_variables(word: str, variables: Mapping[str, str], expansions: ExpansionBudget) -> str:
     """Expand `$NAME`, `${NAME}` and `${NAME:-DEFAULT}` as a shell does, leaving unknown variables unchanged."""
 
     def value(match: re.Match[str]) -> str:
@@ -134,7 +134,7 @@ def shell_words(text: str) -> tuple[str, ...]:
         return tuple(text.split())
 
 
-def on_host(container_path: str, volumes: Mapping[str, str]) -> str:
+def container_path_on_host(container_path: str, volumes: Mapping[str, str]) -> str:
     """Translate a path in a container to the path on the host, or return an empty string if no volume contains it.
 
     ``volumes`` maps mount paths to paths on the host.
@@ -155,12 +155,12 @@ class DockerRun:
     volumes: Mapping[str, str]
     options: tuple[tuple[str, str], ...]
 
-    def values(self, *names: str) -> tuple[str, ...]:
+    def option_values(self, *names: str) -> tuple[str, ...]:
         """Return the values of the options with these names."""
         return tuple(value for name, value in self.options if name in names)
 
 
-def docker_run(words: Sequence[str]) -> DockerRun | None:
+def find_docker_run(words: Sequence[str]) -> DockerRun | None:
     """Return the `docker run` command in a command line or script, or None if there is none."""
     pairs = list(pairwise(map(posixpath.basename, words)))
     if ("docker", "run") not in pairs:

@@ -5,40 +5,40 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.completion import login_candidates, runtime_unit
+from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_unit
 from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.host_facts import (
     ApiServerFacts,
     HostFacts,
 )
-from orchestrator.core.hosts.needs import full_name, needs_of
 from orchestrator.core.hosts.queries import client_values, peer_values
-from orchestrator.core.hosts.static_pods import CONTROLLERS, files_of
+from orchestrator.core.hosts.start_requirements import format_requirements, qualified_image_name
+from orchestrator.core.hosts.static_pods import CONTROLLERS, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, Severity, block
 from orchestrator.core.text import to_int
 
 
-def look_at_volume(host: Host, facts: HostFacts) -> Script | None:
+def volume_query(host: Host, facts: HostFacts) -> Script | None:
     """Return the query for a master's data volume and for what its control plane needs in order to start.
 
     For a host that runs only an API server, the query covers only the latter. For other hosts, return None if etcd's
     configuration is unknown.
     """
     etcd = facts.member.config
-    lines = [needs_of(facts.pods)] if facts.pods else []
-    lines += [f"login {path}" for path in login_candidates(host, facts) if facts.api.is_installed]
+    lines = [format_requirements(facts.pods)] if facts.pods else []
+    lines += [f"login {path}" for path in kubeconfig_candidates(host, facts) if facts.api.is_installed]
     lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
     # Do not query a runtime that is down. An image that is missing from another runtime proves nothing.
     runtime = runtime_unit(host, facts)
-    is_down = facts.machine.runtimes.get(service(runtime), "active") not in ("active", "not-found")
+    is_down = facts.machine.runtimes.get(service_name(runtime), "active") not in ("active", "not-found")
     unresponsive = (*facts.machine.hung_runtimes, *((runtime,) if is_down else ()))
     needs = {"needs": "\n".join(lines), "hung": " ".join(unresponsive), "encryption": facts.api.encryption}
     needs["runtime"] = facts.kubelet.runtime
     if host.role is Role.API:
         return Script(
-            file="observe/needs.sh", values={**needs, "shared": facts.api.shared_files}, timeout_s=timeouts.LOOK_S
+            file="observe/needs.sh", values={**needs, "shared": facts.api.shared_files}, timeout_s=timeouts.QUERY_S
         )
     if etcd is None:
         return None
@@ -51,44 +51,44 @@ def look_at_volume(host: Host, facts: HostFacts) -> Script | None:
         "seek": "yes" if etcd.seeks_member else "",
         "wal": etcd.wal_dir,
         "image": etcd.image,
-        "full_image": etcd.image and full_name(etcd.image),
+        "full_image": etcd.image and qualified_image_name(etcd.image),
         "program": etcd.program,
         "prefix": facts.api.etcd_prefix,
         "shared": facts.api.shared_files,
     }
-    return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.LOOK_S)
+    return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)
 
 
-def save(facts: HostFacts) -> Script:
+def gateway_snapshot_script(facts: HostFacts) -> Script:
     """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
     assert facts.member.config is not None
     values = {"member": facts.member.config.member_path, **client_values(facts.member.config)}
     return Script(file="safeguard/take.sh", values=values, timeout_s=timeouts.BACKUP_S)
 
 
-def start(*units: str) -> Exec:
+def start_units_command(*units: str) -> Exec:
     """Return the command that starts the units without waiting for them."""
     return Exec(argv=("systemctl", "start", "--no-block", *units), timeout_s=timeouts.START_UNIT_S, leaves_daemon=True)
 
 
 def controller_pods(facts: HostFacts) -> Controllers:
     """Return the controllers among the host's static pods."""
-    return Controllers(pods=tuple(part.value for part in CONTROLLERS if files_of(facts.pods, part)))
+    return Controllers(pods=tuple(part.value for part in CONTROLLERS if manifest_names(facts.pods, part)))
 
 
-def move(file: str, host: Host, run: str, *files: str) -> Script:
+def move_manifests_script(file: str, host: Host, run: str, *files: str) -> Script:
     """Return the script ``file``, which moves manifests between kubelet's directory and the run's own directory."""
     directory = host.paths.manifests
     values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": files}
-    return Script(file=file, values=values, timeout_s=timeouts.MARK_S)
+    return Script(file=file, values=values, timeout_s=timeouts.SMALL_WRITE_S)
 
 
-def service(unit: str) -> str:
+def service_name(unit: str) -> str:
     """Add `.service` to a unit's name if it has no suffix."""
     return unit if "." in unit else f"{unit}.service"
 
 
-def fault(host: Host, what: str, remedy: str = "") -> Finding:
+def config_fault(host: Host, what: str, remedy: str = "") -> Finding:
     """Return the blocker for a host whose configuration cannot be read or used."""
     return Finding(
         name="manifest",
@@ -99,12 +99,12 @@ def fault(host: Host, what: str, remedy: str = "") -> Finding:
     )
 
 
-def is_there(facts: HostFacts, unit: str) -> bool:
+def has_usable_unit(facts: HostFacts, unit: str) -> bool:
     """Return whether the unit exists on the host and is not masked."""
     return facts.machine.units.get(unit, "not-found") not in ("not-found", "masked")
 
 
-def missing_units(host: Host, facts: HostFacts, *needed: str) -> tuple[Finding, ...]:
+def missing_unit_findings(host: Host, facts: HostFacts, *needed: str) -> tuple[Finding, ...]:
     """Return a blocker for each of these units that is missing or masked."""
     findings = []
     for unit in needed:

@@ -17,53 +17,57 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
 
-AGENT = "/etc/kublr"
+AGENT_CONFIG_DIR = "/etc/kublr"
 """The directory of the agent's configuration."""
 
 
-class ControlKublr:
+class KublrControlPlane:
     """The ``ControlPlaneSetup`` for Kublr, where the whole control plane starts and stops together with etcd."""
 
-    api_apart = False
-    ports: tuple[int, ...] = ()
+    allows_separate_api_hosts = False
+    controller_ports: tuple[int, ...] = ()
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the manifest directory as the value for the host query."""
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the API server to ``host_facts``, with findings for services that the run could not stop."""
         # Every master has an API server, even if it is not recognized in the vendor's pod.
         api = replace(read_api(host_facts.pods), is_installed=True)
-        return replace(host_facts, api=api, unfit=(*host_facts.unfit, *unfit(host, host_facts)))
+        return replace(
+            host_facts,
+            api=api,
+            unmet_prerequisites=(*host_facts.unmet_prerequisites, *check_stoppable(host, host_facts)),
+        )
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return Kublr's agent and then kubelet. In this order, nothing restarts a service that was stopped."""
-        return ((common.service(host.units.kublr),), (common.service(host.units.kubelet),))
+        return ((common.service_name(host.units.kublr),), (common.service_name(host.units.kubelet),))
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return Docker's units, or nothing for a runtime whose containers outlive its unit."""
         if host.units.runtime in CRI_RUNTIMES:
             return ()
         # Docker's socket would start Docker again.
-        return ((host.units.runtime_socket, common.service(host.units.runtime)),)
+        return ((host.units.runtime_socket, common.service_name(host.units.runtime)),)
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return kubelet's unit."""
-        return common.service(host.units.kubelet)
+        return common.service_name(host.units.kubelet)
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing: the manifests stay in place, because kubelet is stopped."""
         return ()
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the agent's and kubelet's configuration and units."""
-        units = host_files.of_units(host, common.service(host.units.kublr))
-        return (AGENT, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
+        units = host_files.unit_paths(host, common.service_name(host.units.kublr))
+        return (AGENT_CONFIG_DIR, *units, *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> None:
         """Return None, because the API server starts together with etcd."""
@@ -76,7 +80,7 @@ class ControlKublr:
         return common.controller_pods(facts)
 
 
-def unfit(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report what would keep the run from stopping Kublr's services and the control plane's containers."""
     runtime = runtime_unit(host, facts)
     if facts.kubelet.running_on and not facts.kubelet.runtime:
@@ -84,13 +88,15 @@ def unfit(host: Host, facts: HostFacts) -> Iterator[Finding]:
         yield block("runtime", host.name, what, "stop the containers of the runtime that kubelet no longer uses")
     elif runtime not in CRI_RUNTIMES:
         yield from _check_docker(host, facts, runtime)
-    yield from common.missing_units(host, facts, common.service(host.units.kublr), common.service(host.units.kubelet))
+    yield from common.missing_unit_findings(
+        host, facts, common.service_name(host.units.kublr), common.service_name(host.units.kubelet)
+    )
 
 
 def _check_docker(host: Host, facts: HostFacts, runtime: str) -> Iterator[Finding]:
     state = facts.machine.units.get(f"{runtime}.service", "not-found")
     if state == "masked":
-        yield from common.missing_units(host, facts, f"{runtime}.service")
+        yield from common.missing_unit_findings(host, facts, f"{runtime}.service")
     elif state == "not-found" or "docker" in facts.machine.missing_tools:
         missing = f"the unit {runtime}.service" if state == "not-found" else "the docker command"
         what = f"no container runtime found: nothing shows that containerd runs the pods, and {missing} is missing"

@@ -12,70 +12,72 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.static_pods import CONTROLLERS, Part, files_of
+from orchestrator.core.hosts.static_pods import CONTROLLERS, ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, warn
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
 
 
-class ControlPods:
+class StaticPodControlPlane:
     """The ``ControlPlaneSetup`` for static pods, as kubeadm installs them."""
 
-    api_apart = True
-    ports: tuple[int, ...] = (10257, 10259)
+    allows_separate_api_hosts = True
+    controller_ports: tuple[int, ...] = (10257, 10259)
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the manifest directory as the value for the host query."""
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the API server to ``host_facts``, with findings for a missing kubelet or missing manifests."""
-        kubelet = common.service(host.units.kubelet)
-        if not host_facts.pods and host.role is not Role.API and not common.is_there(host_facts, kubelet):
+        kubelet = common.service_name(host.units.kubelet)
+        if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
             return replace(host_facts, api=read_api(()))  # this host runs only etcd
-        missing = common.missing_units(host, host_facts, kubelet)
+        missing = common.missing_unit_findings(host, host_facts, kubelet)
         return replace(
             host_facts,
             api=read_api(host_facts.pods),
             faults=(*host_facts.faults, *missing, *_check_missing_manifests(host, host_facts)),
         )
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return nothing: kubelet must stay up at first, because it is what stops the pods."""
         return ()
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return kubelet's unit."""
-        return ((common.service(host.units.kubelet),),)
+        return ((common.service_name(host.units.kubelet),),)
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return kubelet's unit."""
-        return common.service(host.units.kubelet)
+        return common.service_name(host.units.kubelet)
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return the manifest file names of the controllers and the API server."""
-        return files_of(facts.pods, *CONTROLLERS, Part.API_SERVER)
+        return manifest_names(facts.pods, *CONTROLLERS, ControlPlaneComponent.API_SERVER)
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of kubelet's configuration and of the files that the pods' flags refer to."""
-        referenced = (path for pod in facts.pods if pod.part for path in host_files.named_by(pod.flags))
-        return (*referenced, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
+        referenced = (path for pod in facts.pods if pod.part for path in host_files.input_files_in_flags(pod.flags))
+        return (*referenced, *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the API server's manifest back, or None if the host has none."""
-        files = files_of(facts.pods, Part.API_SERVER)
+        files = manifest_names(facts.pods, ControlPlaneComponent.API_SERVER)
         if not files:
             return None
-        script = common.move("api/start.sh", host, run, *files)
-        return script.model_copy(update={"values": {**script.values, "kubelet": common.service(host.units.kubelet)}})
+        script = common.move_manifests_script("api/start.sh", host, run, *files)
+        return script.model_copy(
+            update={"values": {**script.values, "kubelet": common.service_name(host.units.kubelet)}}
+        )
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the controllers' manifests back, or None if the host has none."""
-        files = files_of(facts.pods, *CONTROLLERS)
-        return common.move("api/controllers.sh", host, run, *files) if files else None
+        files = manifest_names(facts.pods, *CONTROLLERS)
+        return common.move_manifests_script("api/controllers.sh", host, run, *files) if files else None
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return the controllers among the host's static pods."""
@@ -85,9 +87,9 @@ class ControlPods:
 def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report components that have no manifest, which somebody may have moved away."""
     present = {pod.part for pod in facts.pods}
-    if host.role is Role.API and Part.API_SERVER not in present:
-        yield common.fault(host, f"no file in {host.paths.manifests} runs {Part.API_SERVER}")
-    elif absent := [part for part in (*CONTROLLERS, Part.API_SERVER) if part not in present]:
+    if host.role is Role.API and ControlPlaneComponent.API_SERVER not in present:
+        yield common.config_fault(host, f"no file in {host.paths.manifests} runs {ControlPlaneComponent.API_SERVER}")
+    elif absent := [part for part in (*CONTROLLERS, ControlPlaneComponent.API_SERVER) if part not in present]:
         yield warn(
             "static-pod-missing",
             host.name,

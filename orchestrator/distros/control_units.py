@@ -14,70 +14,78 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
-from orchestrator.distros.settings import api_server, flags
+from orchestrator.distros.settings import build_api_server_facts, extract_flags
 from orchestrator.distros.unit import read_service
 
 
-class ControlUnits:
+class SystemdControlPlane:
     """The ``ControlPlaneSetup`` for components that run as systemd units."""
 
-    api_apart = True
-    ports: tuple[int, ...] = ()
+    allows_separate_api_hosts = True
+    controller_ports: tuple[int, ...] = ()
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the API server's unit as the value for the host query."""
-        return {"api_unit": common.service(host.units.api_server)}
+        return {"api_unit": common.service_name(host.units.api_server)}
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the API server to ``host_facts``, with findings if its unit is missing or starts something else."""
         service = read_service("api", facts)
-        argv, api_flags, unit = service.argv, flags(service.argv), common.service(host.units.api_server)
-        server = common.with_port(api_server(api_flags), dict(api_flags).get("secure-port", ""))
-        missing = common.missing_units(host, host_facts, unit) if host.role is Role.API else ()
-        api = replace(server, is_installed=common.is_there(host_facts, unit))
-        named = (*host_facts.named, *service.files, *host_files.named_by(api_flags))
+        argv, api_flags, unit = service.argv, extract_flags(service.argv), common.service_name(host.units.api_server)
+        server = common.with_port(build_api_server_facts(api_flags), dict(api_flags).get("secure-port", ""))
+        missing = common.missing_unit_findings(host, host_facts, unit) if host.role is Role.API else ()
+        api = replace(server, is_installed=common.has_usable_unit(host_facts, unit))
+        named = (*host_facts.referenced_files, *service.files, *host_files.input_files_in_flags(api_flags))
         return replace(
             host_facts,
             api=api,
-            named=named,
+            referenced_files=named,
             faults=(*host_facts.faults, *missing, *_check_api_server_unit(host, unit, argv)),
         )
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the controllers' units and then the API server's unit; nothing for a worker."""
-        return () if host.role is Role.WORKER else (_controller_units(host), (common.service(host.units.api_server),))
+        return (
+            () if host.role is Role.WORKER else (_controller_units(host), (common.service_name(host.units.api_server),))
+        )
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return kubelet's unit for a worker, and nothing for other hosts."""
-        return ((common.service(host.units.kubelet),),) if host.role is Role.WORKER else ()
+        return ((common.service_name(host.units.kubelet),),) if host.role is Role.WORKER else ()
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return an empty string, because systemd stops every component."""
         return ""
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing, because no component is a static pod."""
         return ()
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the units, of the files that they refer to, and of kubelet's configuration."""
-        units = host_files.of_units(host, common.service(host.units.api_server), *_controller_units(host))
-        return (*facts.named, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
+        units = host_files.unit_paths(host, common.service_name(host.units.api_server), *_controller_units(host))
+        return (
+            *facts.referenced_files,
+            *units,
+            *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)),
+        )
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
         """Return the command that starts the API server's unit, or None if the host has none."""
-        return common.start(common.service(host.units.api_server)) if facts.api.is_installed else None
+        return (
+            common.start_units_command(common.service_name(host.units.api_server)) if facts.api.is_installed else None
+        )
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
         """Return the command that starts the controllers' units, or None if the host has none."""
-        present = [unit for unit in _controller_units(host) if common.is_there(facts, unit)]
-        return common.start(*present) if present else None
+        present = [unit for unit in _controller_units(host) if common.has_usable_unit(facts, unit)]
+        return common.start_units_command(*present) if present else None
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return the controller units that exist on the host."""
-        return Controllers(units=tuple(unit for unit in _controller_units(host) if common.is_there(facts, unit)))
+        return Controllers(units=tuple(unit for unit in _controller_units(host) if common.has_usable_unit(facts, unit)))
 
 
 def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]:
@@ -93,4 +101,4 @@ def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterat
 
 
 def _controller_units(host: Host) -> tuple[str, ...]:
-    return common.service(host.units.controller_manager), common.service(host.units.scheduler)
+    return common.service_name(host.units.controller_manager), common.service_name(host.units.scheduler)

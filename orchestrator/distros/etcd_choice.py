@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from orchestrator.core.hosts.network import ports_in
-from orchestrator.core.hosts.static_pods import Part, StaticPod
+from orchestrator.core.hosts.network import url_ports
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
 
 
 def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod], list[Finding]]:
     """Return the pods, with any second etcd marked as outside the control plane, and the findings about the choice."""
-    etcds = [pod for pod in pods if pod.part is Part.ETCD]
-    others = _other_etcds(host, etcds, [flag for pod in pods if pod.part is Part.API_SERVER for flag in pod.flags])
+    etcds = [pod for pod in pods if pod.part is ControlPlaneComponent.ETCD]
+    others = _other_etcds(
+        host, etcds, [flag for pod in pods if pod.part is ControlPlaneComponent.API_SERVER for flag in pod.flags]
+    )
     findings = [_second_etcd(host, pod) for pod in others]
     candidates = [pod for pod in etcds if pod not in others]
     if len({(pod.client_ports, pod.data) for pod in candidates}) > 1:
@@ -27,7 +29,7 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
 def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tuple[str, str]]) -> list[StaticPod]:
     """Return the etcd pods that are certainly not the API server's main etcd."""
     main, overrides = (
-        ports_in(",".join(value for name, value in api_flags if name == flag))
+        url_ports(",".join(value for name, value in api_flags if name == flag))
         for flag in ("etcd-servers", "etcd-servers-overrides")
     )
     chosen = [pod for pod in etcds if pod.client_ports & main]

@@ -12,11 +12,11 @@ from typing import Any
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.open_parts import give_to_root, parse_open_parts
+from orchestrator.core.hosts.unsafe_paths import parse_unsafe_paths, restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.manifest import read_member
@@ -24,55 +24,58 @@ from orchestrator.distros.manifest import read_member
 FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
 
 
-class EtcdKublr:
+class KublrEtcd:
     """The ``EtcdSetup`` for Kublr, whose agent takes snapshots, restores them and replaces members."""
 
     aided = True
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the paths of the manifests and of the agent as the values for the host query."""
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member to ``host_facts``, with the data path that `kublr validate` reports as a cross-check."""
         host_facts = read_member(host, host_facts, facts)
         if host_facts.member.config is None:
             return host_facts
-        if unsafe_paths := parse_open_parts(facts.get("open_to_agent", "")):
-            return replace(host_facts, unfit=(*host_facts.unfit, _unsafe_agent_finding(host, unsafe_paths)))
+        if unsafe_paths := parse_unsafe_paths(facts.get("open_to_agent", "")):
+            return replace(
+                host_facts,
+                unmet_prerequisites=(*host_facts.unmet_prerequisites, _unsafe_agent_finding(host, unsafe_paths)),
+            )
         agent_data_path = _etcd_storage_path(facts.get("kublr_validate", ""))
         return replace(
             host_facts, member=replace(host_facts.member, other_source="`kublr validate`", other_data=agent_data_path)
         )
 
-    def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return nothing, because etcd is a pod."""
         return ()
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing: the manifest stays in place, because kubelet is stopped."""
         return ()
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the member's certificates and keys."""
-        return host_files.of_member(facts)
+        return host_files.member_tls_paths(facts)
 
-    def start(self, host: Host, facts: HostFacts) -> Exec:
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts Kublr's agent.
 
         The agent starts kubelet and Docker: the vendor's page says that there is "no need to manually start" them.
         """
-        return common.start(common.service(host.units.kublr))
+        return common.start_units_command(common.service_name(host.units.kublr))
 
-    def specification(self, host: Host) -> Script | None:
+    def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the agent's cluster specification, which may contain secrets."""
-        return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.LOOK_S)
+        return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.QUERY_S)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
         """Return the script that takes a safety snapshot with the agent."""
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 
-    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         """Return the script that makes the agent restore the snapshot at etcd's next start."""
         assert facts.member.config is not None
         return Script(
@@ -92,12 +95,14 @@ class EtcdKublr:
         assert facts.member.config is not None
         data = facts.member.config.data
         title = f"write `reinitialize` to {data}/command, and wait until the pod has carried it out"
-        return title, Script(file="commit/reinit.sh", values={"data": data}, timeout_s=timeouts.MARK_S)
+        return title, Script(file="commit/reinit.sh", values={"data": data}, timeout_s=timeouts.SMALL_WRITE_S)
 
 
 def _unsafe_agent_finding(host: Host, unsafe_paths: tuple[str, ...]) -> Finding:
     what = f"users other than root can change {host.paths.kublr}, so it will not be run as root"
-    remedy = f"check that it is still the vendor's binary, then run there as root: {give_to_root(unsafe_paths)}"
+    remedy = (
+        f"check that it is still the vendor's binary, then run there as root: {restrict_to_root_command(unsafe_paths)}"
+    )
     return block("agent-program", host.name, what, remedy)
 
 

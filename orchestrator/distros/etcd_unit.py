@@ -18,17 +18,23 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
-from orchestrator.distros.command import DockerRun, assigned, docker_run, on_host, shell_words
+from orchestrator.distros.command import (
+    DockerRun,
+    container_path_on_host,
+    find_docker_run,
+    literal_assignments,
+    shell_words,
+)
 from orchestrator.distros.settings import (
     SettingsError,
-    certificates_in,
+    build_etcd_config,
+    certificate_path_mapper,
     data_directory,
     environment_settings,
-    etcd_config,
+    extract_flags,
     flag_settings,
-    flags,
     read_configuration,
 )
 from orchestrator.distros.unit import Service, read_service
@@ -45,27 +51,33 @@ _DEFAULTS = {
 FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
 
 
-class EtcdUnit(WithoutAgent):
+class SystemdEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a systemd unit that runs etcd directly or through `docker run`."""
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return etcd's unit as the value for the host query."""
-        return {"etcd_unit": common.service(host.units.etcd)}
+        return {"etcd_unit": common.service_name(host.units.etcd)}
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member from etcd's unit to ``host_facts``, or a fault if its settings cannot be read."""
-        unit = common.service(host.units.etcd)
-        if missing := common.missing_units(host, host_facts, unit):
+        unit = common.service_name(host.units.etcd)
+        if missing := common.missing_unit_findings(host, host_facts, unit):
             return replace(host_facts, faults=(*host_facts.faults, *missing))
         service = read_service("etcd", facts)
         script = service.argv[:1] if "script" in facts else ()
         host_facts = replace(
-            host_facts, named=(*host_facts.named, *service.files, facts.get("config_path", "").strip(), *script)
+            host_facts,
+            referenced_files=(
+                *host_facts.referenced_files,
+                *service.files,
+                facts.get("config_path", "").strip(),
+                *script,
+            ),
         )
         try:
             etcd = _member_config(host, service, facts, unit)
         except SettingsError as error:
-            return replace(host_facts, faults=(*host_facts.faults, common.fault(host, str(error), _REMEDY)))
+            return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, str(error), _REMEDY)))
         # The hash covers the API server too: a plan is valid only while both stay unchanged.
         parts = sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part)
         texts = [facts.get(name, "") for name in ("config", "script")]
@@ -78,21 +90,25 @@ class EtcdUnit(WithoutAgent):
             ),
         )
 
-    def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return etcd's unit."""
-        return ((common.service(host.units.etcd),),)
+        return ((common.service_name(host.units.etcd),),)
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing, because etcd is not a static pod."""
         return ()
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the member's certificates and keys, its unit, and the files that the unit refers to."""
-        return (*host_files.of_member(facts), *facts.named, *host_files.of_units(host, common.service(host.units.etcd)))
+        return (
+            *host_files.member_tls_paths(facts),
+            *facts.referenced_files,
+            *host_files.unit_paths(host, common.service_name(host.units.etcd)),
+        )
 
-    def start(self, host: Host, facts: HostFacts) -> Exec:
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd's unit without waiting for it."""
-        return common.start(common.service(host.units.etcd))
+        return common.start_units_command(common.service_name(host.units.etcd))
 
 
 def _member_config(host: Host, service: Service, facts: Mapping[str, str], unit: str) -> EtcdConfig:
@@ -102,19 +118,19 @@ def _member_config(host: Host, service: Service, facts: Mapping[str, str], unit:
 
     def to_host_path(path: str) -> str:
         if container and path:
-            return on_host(path, container.volumes) or path
+            return container_path_on_host(path, container.volumes) or path
         return path and posixpath.join(service.folder, path)
 
     data_dir = data_directory(settings, service.folder)
-    if container and not host.paths.data and not on_host(data_dir, container.volumes):
+    if container and not host.paths.data and not container_path_on_host(data_dir, container.volumes):
         raise SettingsError(f"{unit}: etcd's --data-dir={data_dir} is in no volume of its container; set `paths.data`")
     data = host.paths.data or to_host_path(data_dir)
-    etcd = etcd_config(
+    etcd = build_etcd_config(
         _DEFAULTS | settings,
         source,
         data=posixpath.normpath(data),
         member_path=posixpath.join(posixpath.normpath(data), "member"),
-        certificate=certificates_in(host.paths.certificates, to_host_path),
+        certificate=certificate_path_mapper(host.paths.certificates, to_host_path),
         on_host=to_host_path,
         image=container.image if container else "",
         owner=facts.get("owner", "").strip() or "0:0",
@@ -131,12 +147,12 @@ def _container(service: Service, facts: Mapping[str, str], unit: str) -> DockerR
     script = facts.get("script", "")
     if not script and posixpath.basename("".join(service.argv[:1])) != "docker":
         return None
-    container = docker_run(shell_words(script) if script else service.argv)
+    container = find_docker_run(shell_words(script) if script else service.argv)
     if container is None:
         raise SettingsError(f"{unit} starts {service.argv[0]}, a script that does not call `docker run`")
-    if "host" not in container.values("--net", "--network"):
+    if "host" not in container.option_values("--net", "--network"):
         raise SettingsError(f"{unit} runs etcd in a container without the host's network")
-    if unread := [path for path in container.values("--env-file") if path not in service.files]:
+    if unread := [path for path in container.option_values("--env-file") if path not in service.files]:
         raise SettingsError(f"{unit}: its container gets {unread[0]}, but the unit does not have it as EnvironmentFile")
     return container
 
@@ -157,10 +173,10 @@ def _settings(
         raise SettingsError(f"{unit} starts {' '.join(argv[:1])}, not etcd itself: its settings cannot be read")
     if service.root not in ("", "/"):
         raise SettingsError(f"{unit} has RootDirectory={service.root}: its paths are not those of the host")
-    from_flags = flag_settings(flags(argv[1:]))
+    from_flags = flag_settings(extract_flags(argv[1:]))
     config = from_flags.get("config-file") or service.environment.get("ETCD_CONFIG_FILE", "")
     if not config:
-        passed = assigned(container.values("-e", "--env") if container else ())
+        passed = literal_assignments(container.option_values("-e", "--env") if container else ())
         from_environment = environment_settings((*service.environment.items(), *passed))
         return {name: value for name, value in from_environment.items() if value} | from_flags, unit
     if facts.get("config_path", "").strip() != config:

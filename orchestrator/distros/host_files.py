@@ -11,54 +11,56 @@ from collections.abc import Iterable, Iterator
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.settings import Words
+from orchestrator.distros.settings import FlagPairs
 
-READ = (
+INPUT_FILE_FLAG_SUFFIXES = (
     *("cert-file", "key-file", "ca-file", "certfile", "keyfile", "cafile", "config-file", "policy-file", "auth-file"),
     *("kubeconfig", "-config", "-certificate", "-key"),
 )
 """Suffixes of the flags that name an input file (Kubernetes, command line references)."""
 
-KUBERNETES = "/etc/kubernetes"
-KUBELET = "/var/lib/kubelet"
+KUBERNETES_DIR = "/etc/kubernetes"
+KUBELET_DIR = "/var/lib/kubelet"
 _KUBELET_CONFIG_FILES = ("config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki")
 """kubelet's configuration in its directory, which otherwise holds the pods' volumes (Kubernetes documentation,
 "Configuring each kubelet in your cluster using kubeadm")."""
 _CLUSTER_DIRECTORY = re.compile("etcd|kube")
 
 
-def of_units(host: Host, *units: str) -> tuple[str, ...]:
+def unit_paths(host: Host, *units: str) -> tuple[str, ...]:
     """Return the paths of these units' files and drop-ins in the directory for locally installed units."""
     return tuple(f"{host.paths.units}/{unit}{suffix}" for unit in units for suffix in ("", ".d"))
 
 
-def of_kubelet(host: Host, unit: str) -> tuple[str, ...]:
+def kubelet_paths(host: Host, unit: str) -> tuple[str, ...]:
     """Return the paths of the configuration of kubelet, kubeadm and the static pods."""
     directory = posixpath.dirname(host.paths.manifests)
     config_directory = directory if _CLUSTER_DIRECTORY.search(directory) else host.paths.manifests
     defaults = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
     return (
-        KUBERNETES,
+        KUBERNETES_DIR,
         config_directory,
-        *(f"{KUBELET}/{name}" for name in _KUBELET_CONFIG_FILES),
+        *(f"{KUBELET_DIR}/{name}" for name in _KUBELET_CONFIG_FILES),
         *defaults,
-        *of_units(host, unit),
+        *unit_paths(host, unit),
     )
 
 
-def of_member(facts: HostFacts) -> tuple[str, ...]:
+def member_tls_paths(facts: HostFacts) -> tuple[str, ...]:
     """Return the paths of the member's certificates and keys."""
     etcd = facts.member.config
     all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
     return tuple(path for tls in all_tls for path in (tls.ca, tls.cert, tls.key))
 
 
-def named_by(words: Words) -> tuple[str, ...]:
+def input_files_in_flags(flag_pairs: FlagPairs) -> tuple[str, ...]:
     """Return the input files that these flags refer to."""
-    return tuple(value for name, value in words if value.startswith("/") and name.endswith(READ))
+    return tuple(
+        value for name, value in flag_pairs if value.startswith("/") and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
+    )
 
 
-def together(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
+def consolidate_paths(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
     """Add the cluster's own parent directories to the paths, then drop every path that lies inside another.
 
     A parent directory is added if its path mentions etcd or kube and it holds no data. The CA's key is usually in such
@@ -78,7 +80,7 @@ def together(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
 def _with_cluster_directory(path: str, facts: HostFacts) -> Iterator[str]:
     yield path
     directory, etcd = posixpath.dirname(path), facts.member.config
-    data_paths = (KUBELET, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))
+    data_paths = (KUBELET_DIR, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))
     if _CLUSTER_DIRECTORY.search(directory) and not any(
         f"{data_path}/".startswith(f"{directory}/") for data_path in data_paths if data_path
     ):

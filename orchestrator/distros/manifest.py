@@ -11,12 +11,18 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
-from orchestrator.core.hosts.static_pods import Part, StaticPod
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.common import fault, with_port
+from orchestrator.distros.common import config_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
-from orchestrator.distros.settings import READ, api_server, certificates_in, data_directory, etcd_config
-from orchestrator.distros.static_pods import configurations, manifests
+from orchestrator.distros.settings import (
+    USED_ETCD_SETTINGS,
+    build_api_server_facts,
+    build_etcd_config,
+    certificate_path_mapper,
+    data_directory,
+)
+from orchestrator.distros.static_pods import etcd_config_texts, manifest_texts
 
 
 def read_member(
@@ -28,23 +34,25 @@ def read_member(
     """
     if any(fault.name == "etcd-ambiguous" for fault in host_facts.faults):
         return host_facts
-    etcd_pod = next((pod for pod in host_facts.pods if pod.part is Part.ETCD), None)
+    etcd_pod = next((pod for pod in host_facts.pods if pod.part is ControlPlaneComponent.ETCD), None)
     if etcd_pod is None:
         what = f"no file in {host.paths.manifests} runs etcd"
-        return replace(host_facts, faults=(*host_facts.faults, fault(host, what)))
-    text, paths, files = manifests(facts)[etcd_pod.path], host.paths, configurations(facts)
+        return replace(host_facts, faults=(*host_facts.faults, config_fault(host, what)))
+    text, paths, files = manifest_texts(facts)[etcd_pod.path], host.paths, etcd_config_texts(facts)
     try:
         config = parse_manifest(
             text, path=etcd_pod.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
         )
     except ManifestError as error:
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
-        return replace(host_facts, faults=(*host_facts.faults, fault(host, str(error), remedy)))
+        return replace(host_facts, faults=(*host_facts.faults, config_fault(host, str(error), remedy)))
     # A plan names the files that it moves, so it is valid only while they are unchanged.
     hashed = [text, sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part), *sorted(files.items())]
     sha256 = hashlib.sha256(json.dumps(hashed).encode()).hexdigest()
     return replace(
-        host_facts, named=(*host_facts.named, *files), member=MemberFacts(config=config, manifest_sha256=sha256)
+        host_facts,
+        referenced_files=(*host_facts.referenced_files, *files),
+        member=MemberFacts(config=config, manifest_sha256=sha256),
     )
 
 
@@ -68,18 +76,18 @@ def parse_manifest(
         files: The text of etcd's configuration files, by path.
     """
     pod = parse_pod(text, path)
-    container = pod.container(Part.ETCD, path)
+    container = pod.container(ControlPlaneComponent.ETCD, path)
     settings = _settings(container, files or {}, path)
     root, member_path = (
         _data_paths(pod, container, settings, path, volume) if data is None else (data, f"{data}/member")
     )
-    config = etcd_config(
+    config = build_etcd_config(
         settings,
         path,
         data=posixpath.normpath(root),
         member_path=posixpath.normpath(member_path),
-        certificate=certificates_in(certificates, container.on_host),
-        on_host=container.on_host,
+        certificate=certificate_path_mapper(certificates, container.to_host_path),
+        on_host=container.to_host_path,
         aliases=pod.aliases,
         image=container.image,
         owner=f"{container.context.get('runAsUser', 0)}:{container.context.get('runAsGroup', 0)}",
@@ -96,7 +104,7 @@ def _data_paths(
     if volume and "data-dir" not in settings:  # a script may choose the directory when the pod starts
         return pod.volumes[volume], f"{pod.volumes[volume]}/member"
     data_dir = data_directory(settings, container.working_directory)
-    host_dir = container.mounted(data_dir)
+    host_dir = container.mounted_host_path(data_dir)
     if not host_dir:
         raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is in no volume with a `hostPath`; set `paths.data`")
     return pod.volumes[volume] if volume else host_dir, f"{host_dir}/member"
@@ -105,7 +113,7 @@ def _data_paths(
 def _settings(container: Container, files: Mapping[str, str], path: str) -> dict[str, str]:
     """Return etcd's settings. Raises ManifestError if a needed setting is not known until the pod starts."""
     settings = container.effective_settings(files, path)
-    for name in READ:
+    for name in USED_ETCD_SETTINGS:
         if re.search(r"\$[\w({]", settings.get(name, "")):
             explanation = "set by `valueFrom` or by a script: write the value itself there"
             raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
@@ -114,7 +122,7 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
 
 def read_api(pods: Iterable[StaticPod]) -> ApiServerFacts:
     """Return the port and settings of the API server among the static pods."""
-    server = next((pod for pod in pods if pod.part is Part.API_SERVER), None)
+    server = next((pod for pod in pods if pod.part is ControlPlaneComponent.API_SERVER), None)
     if server is None:
         return ApiServerFacts(is_installed=False)
-    return with_port(api_server(server.flags), dict(server.flags).get("secure-port", ""))
+    return with_port(build_api_server_facts(server.flags), dict(server.flags).get("secure-port", ""))

@@ -18,45 +18,45 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.header import Values
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common
-from orchestrator.distros.host_files import together
+from orchestrator.distros.host_files import consolidate_paths
 from orchestrator.distros.static_pods import read_pods
 
 MEMBER_ROLES = (Role.MASTER, Role.LEFT_OUT)
 
 
-class EtcdPart(Protocol):
+class EtcdSetup(Protocol):
     """How etcd is installed on a master."""
 
     aided: bool
     """Whether a vendor's agent can do the restore."""
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Return ``host_facts`` with the member added, or with faults that explain why it cannot be read."""
         ...
 
-    def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the groups of units that run only etcd, which a run stops and keeps stopped."""
         ...
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return the file names of etcd's manifests that a run moves away and back."""
         ...
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of etcd's configuration, certificates and keys. Some may not exist."""
         ...
 
-    def start(self, host: Host, facts: HostFacts) -> Exec:
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
         ...
 
-    def specification(self, host: Host) -> Script | None:
+    def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the agent's cluster specification, which may contain secrets, or None."""
         ...
 
@@ -64,7 +64,7 @@ class EtcdPart(Protocol):
         """Return the script that takes a safety snapshot of a running member."""
         ...
 
-    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
         ...
 
@@ -73,40 +73,40 @@ class EtcdPart(Protocol):
         ...
 
 
-class ControlPart(Protocol):
+class ControlPlaneSetup(Protocol):
     """How the API server, controller-manager and scheduler are installed."""
 
-    api_apart: bool
+    allows_separate_api_hosts: bool
     """Whether API servers may run on hosts that have no etcd member."""
 
-    ports: tuple[int, ...]
+    controller_ports: tuple[int, ...]
     """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
 
-    def values(self, host: Host) -> Values:
+    def query_values(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this host's API server."""
         ...
 
-    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Return ``host_facts`` with the API server added, and with findings for anything that is missing."""
         ...
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the groups of units to stop before etcd, in stop order."""
         ...
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the groups of units to stop after etcd's own units, in stop order."""
         ...
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that stops the containers of static pods, or an empty string if there is none."""
         ...
 
-    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return the file names of the control plane's manifests that a run moves away and back."""
         ...
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the control plane's configuration, certificates and keys. Some may not exist."""
         ...
 
@@ -124,15 +124,15 @@ class ControlPart(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Pair:
+class ComposedDistro:
     """A ``Distro`` that delegates to an ``EtcdSetup`` and a ``ControlPlaneSetup``.
 
     ``Distro`` documents the members in full. ``renewal`` is the command that renews the control plane's certificates.
     """
 
-    etcd: EtcdPart
-    control: ControlPart
-    new_master: str
+    etcd: EtcdSetup
+    control: ControlPlaneSetup
+    new_master_instructions: str
     default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
@@ -143,27 +143,35 @@ class Pair:
         return self.etcd.aided
 
     @property
-    def api_apart(self) -> bool:
+    def allows_separate_api_hosts(self) -> bool:
         """Whether API servers may run on hosts that have no etcd member."""
-        return self.control.api_apart
+        return self.control.allows_separate_api_hosts
 
     @property
     def controller_ports(self) -> tuple[int, ...]:
         """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
-        return self.control.ports
+        return self.control.controller_ports
 
-    def look_at_host(self, host: Host) -> Script:
+    def host_query(self, host: Host) -> Script:
         """Return the first query, with the values of the parts that apply to the host's role."""
         # Always query Docker's units. The runtime is not known at first, and a saved plan compares this output with
         # that of a later query, so the output must not depend on the runtime.
         docker = host.units.model_copy(update={"runtime": DOCKER})
         probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
-        units = tuple(unit for group in (*self.stop_units(probed), *self.down_units(probed)) for unit in group)
-        etcd = self.etcd.values(host) if host.role in MEMBER_ROLES else {}
-        control = self.control.values(host) if host.role is not Role.WORKER else {}
-        basics = {"state": host.paths.state, "hosts": host.paths.hosts, "kubelet": common.service(host.units.kubelet)}
+        units = tuple(
+            unit
+            for group in (*self.units_stopped_before_etcd(probed), *self.units_stopped_with_etcd(probed))
+            for unit in group
+        )
+        etcd = self.etcd.query_values(host) if host.role in MEMBER_ROLES else {}
+        control = self.control.query_values(host) if host.role is not Role.WORKER else {}
+        basics = {
+            "state": host.paths.state,
+            "hosts": host.paths.hosts,
+            "kubelet": common.service_name(host.units.kubelet),
+        }
         values = {**basics, **etcd, **control, "units": units}
-        return Script(file="observe/host.sh", values=values, timeout_s=timeouts.LOOK_S)
+        return Script(file="observe/host.sh", values=values, timeout_s=timeouts.QUERY_S)
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
         """Parse the output of the first query: the machine, its static pods, its API server and its member."""
@@ -172,69 +180,69 @@ class Pair:
             return replace(host_facts, restart_ends_pods=self.restart_ends_pods)
         pods, findings = read_pods(host, facts)
         host_facts = replace(host_facts, pods=pods, faults=findings, renewal=self.renewal if pods else ())
-        host_facts = self.control.read(host, host_facts, facts)
-        return self.etcd.read(host, host_facts, facts) if host.role in MEMBER_ROLES else host_facts
+        host_facts = self.control.add_facts(host, host_facts, facts)
+        return self.etcd.add_facts(host, host_facts, facts) if host.role in MEMBER_ROLES else host_facts
 
-    def look_at_volume(self, host: Host, facts: HostFacts) -> Script | None:
+    def volume_query(self, host: Host, facts: HostFacts) -> Script | None:
         """Return the second query, which examines the data volume, or None if the volume is unknown."""
-        return common.look_at_volume(host, facts)
+        return common.volume_query(host, facts)
 
     def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         """Return ``host_facts`` completed with the output of the second query."""
         return parse_host.read_volume(host_facts, facts)
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the groups of units to stop before etcd."""
-        return self.control.stop_units(host)
+        return self.control.units_stopped_before_etcd(host)
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return etcd's own units, followed by the groups of units to stop after them."""
-        etcd = self.etcd.units(host) if host.role in MEMBER_ROLES else ()
-        return (*etcd, *self.control.down_units(host))
+        etcd = self.etcd.etcd_units(host) if host.role in MEMBER_ROLES else ()
+        return (*etcd, *self.control.units_stopped_with_etcd(host))
 
-    def withdraw_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def remove_api_manifests(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the manifests of the API server and controllers away, if one is needed."""
-        files = self.control.manifests(facts)
-        return common.move("stop/pods.sh", host, run, *files) if files else None
+        files = self.control.manifests_to_move(facts)
+        return common.move_manifests_script("stop/pods.sh", host, run, *files) if files else None
 
-    def withdraw_etcd(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def remove_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves etcd's manifest away, if one is needed."""
-        files = self.etcd.manifests(facts)
-        return common.move("down/pods.sh", host, run, *files) if files else None
+        files = self.etcd.manifests_to_move(facts)
+        return common.move_manifests_script("down/pods.sh", host, run, *files) if files else None
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that stops the containers of static pods, or an empty string."""
-        return self.control.ender(host)
+        return self.control.pod_supervisor_unit(host)
 
-    def admit(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def restore_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves etcd's manifest back, if one is needed."""
-        files = self.etcd.manifests(facts)
-        return common.move("start/admit.sh", host, run, *files) if files else None
+        files = self.etcd.manifests_to_move(facts)
+        return common.move_manifests_script("start/admit.sh", host, run, *files) if files else None
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the configuration, certificates and keys of both parts."""
-        etcd = self.etcd.files(host, facts) if host.role in MEMBER_ROLES else ()
-        return together((*etcd, *self.control.files(host, facts)), facts)
+        etcd = self.etcd.config_paths(host, facts) if host.role in MEMBER_ROLES else ()
+        return consolidate_paths((*etcd, *self.control.config_paths(host, facts)), facts)
 
-    def specification(self, host: Host) -> Script | None:
+    def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the agent's cluster specification, or None without an agent."""
-        return self.etcd.specification(host)
+        return self.etcd.specification_query(host)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
         """Return the script that takes a safety snapshot of the member."""
         return self.etcd.take_snapshot(host, facts)
 
-    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
-        return self.etcd.schedule(host, facts, snapshot, sha256)
+        return self.etcd.schedule_restore(host, facts, snapshot, sha256)
 
     def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
         """Return the title and script of the step in which the vendor's agent replaces the member."""
         return self.etcd.replace_member(facts)
 
-    def start(self, host: Host, facts: HostFacts) -> Exec:
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd without waiting for it."""
-        return self.etcd.start(host, facts)
+        return self.etcd.start_etcd(host, facts)
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
         """Return the command that starts the API server, or None if it starts with etcd."""

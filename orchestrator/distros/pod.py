@@ -14,37 +14,37 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from orchestrator.core.hosts.static_pods import Part
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent
 from orchestrator.distros.command import (
     SHELLS,
-    Expansions,
-    assigned,
-    commands,
-    expanded,
-    on_host,
-    programs,
-    script_of,
-    variables_of,
+    ExpansionBudget,
+    container_path_on_host,
+    expand_shell_variables,
+    inline_script_words,
+    literal_assignments,
+    script_variables,
+    split_commands,
+    started_executables,
 )
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import (
+    FlagPairs,
     SettingsError,
-    Words,
     environment_settings,
+    extract_flags,
     flag_settings,
-    flags,
     read_configuration,
 )
 
 ManifestError = SettingsError
 
-NAMESPACE = "kube-system"
+CONTROL_PLANE_NAMESPACE = "kube-system"
 _MUST_EXIST = ("File", "Directory", "Socket", "CharDevice", "BlockDevice")  # Kubernetes, "Volumes", hostPath
 _REFERENCE = re.compile(r"\$\$|\$\(([^()]*)\)")
 _REDIRECTION = re.compile(r"[0-9]*[<>]")
 _MAX_PATH_LENGTH = 512
 """Limits memory use: a volume's host path is copied into every flag that refers to the volume."""
-_COMPONENT_BY_BINARY = {part.value: part for part in Part}
+_COMPONENT_BY_BINARY = {part.value: part for part in ControlPlaneComponent}
 
 
 def _commands_with_component_flags(script: Sequence[str]) -> list[tuple[str, ...]]:
@@ -53,14 +53,14 @@ def _commands_with_component_flags(script: Sequence[str]) -> list[tuple[str, ...
     These are the `set` commands that change the script's arguments, and the command that starts the process. The latter
     is the one that names a component's binary, else the one after `exec`, else the last one that has flags.
     """
-    all_commands = list(commands(script))
+    all_commands = list(split_commands(script))
     arguments = [command for command in all_commands if command[0] == "set" and {"--", "$@"}.intersection(command)]
-    named = [command for command in all_commands if _COMPONENT_BY_BINARY.keys() & programs(command)]
+    named = [command for command in all_commands if _COMPONENT_BY_BINARY.keys() & started_executables(command)]
     execs = [
         index for index, pair in enumerate(pairwise(script)) if pair[0] == "exec" and not _REDIRECTION.match(pair[1])
     ]
-    after_exec = list(commands(script[execs[-1] :]))[:1] if execs else []
-    return arguments + (named or after_exec or [command for command in all_commands if flags(command)][-1:])
+    after_exec = list(split_commands(script[execs[-1] :]))[:1] if execs else []
+    return arguments + (named or after_exec or [command for command in all_commands if extract_flags(command)][-1:])
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,33 +84,33 @@ class Container:
     working_directory: str = "/"
 
     @property
-    def flags(self) -> Words:
+    def flags(self) -> FlagPairs:
         """The flags of the container's main process, without those of other commands in its script."""
-        script = script_of(self.words)
+        script = inline_script_words(self.words)
         if not script:
-            return flags(self.words)
+            return extract_flags(self.words)
         raw_flags = tuple(
             (name, value)
             for command in _commands_with_component_flags(script)
-            for name, value in flags(command)
+            for name, value in extract_flags(command)
             if name
         )
-        if {".", "source"}.intersection(programs(self.words)):  # a sourced file may set any variable
+        if {".", "source"}.intersection(started_executables(self.words)):  # a sourced file may set any variable
             return raw_flags
-        variables, expansions = variables_of(script, self.environment), Expansions()
-        return tuple((name, expanded(value, variables, expansions)) for name, value in raw_flags)
+        variables, expansions = script_variables(script, self.environment), ExpansionBudget()
+        return tuple((name, expand_shell_variables(value, variables, expansions)) for name, value in raw_flags)
 
     @property
     def settings(self) -> dict[str, str]:
         """The etcd settings from the environment, the script's variables and the flags, in rising precedence."""
-        variables = (*self.environment.items(), *assigned(script_of(self.words)))
+        variables = (*self.environment.items(), *literal_assignments(inline_script_words(self.words)))
         return environment_settings(variables) | flag_settings(self.flags)
 
     @property
     def config_file(self) -> str:
         """The path of etcd's configuration file on the host; empty if there is none."""
         path = self.settings.get("config-file", "")
-        return path and self.on_host(posixpath.join(self.working_directory, path))
+        return path and self.to_host_path(posixpath.join(self.working_directory, path))
 
     def effective_settings(self, files: Mapping[str, str], path: str) -> dict[str, str]:
         """Return etcd's settings. With a configuration file, etcd ignores all others. Raises ManifestError."""
@@ -121,27 +121,27 @@ class Container:
         return read_configuration(files[self.config_file], self.config_file)
 
     @property
-    def part(self) -> Part | None:
+    def part(self) -> ControlPlaneComponent | None:
         """The control plane component that this container runs, or None.
 
         The binary that it starts decides. If a script or the image's entry point hides the binary, the container's name
         decides. As a last resort, a container with etcd's peer settings counts as etcd.
         """
-        started = tuple(programs(self.words))
+        started = tuple(started_executables(self.words))
         if components := [_COMPONENT_BY_BINARY[name] for name in started if name in _COMPONENT_BY_BINARY]:
             return components[0]
         is_hidden = not started or posixpath.basename(self.words[0]) in SHELLS or started[0].endswith(".sh")
         if is_hidden and self.name in _COMPONENT_BY_BINARY:
             return _COMPONENT_BY_BINARY[self.name]
-        return Part.ETCD if self.settings.get("initial-advertise-peer-urls") else None
+        return ControlPlaneComponent.ETCD if self.settings.get("initial-advertise-peer-urls") else None
 
-    def on_host(self, container_path: str) -> str:
+    def to_host_path(self, container_path: str) -> str:
         """Translate a path in the container to the host, or return it unchanged if no host volume contains it."""
-        return self.mounted(container_path) or container_path
+        return self.mounted_host_path(container_path) or container_path
 
-    def mounted(self, container_path: str) -> str:
+    def mounted_host_path(self, container_path: str) -> str:
         """Translate a path in the container to the host, or return an empty string if no host volume contains it."""
-        return on_host(container_path, self.volumes)
+        return container_path_on_host(container_path, self.volumes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,12 +162,12 @@ class Pod:
     aliases: Mapping[str, str]
 
     @property
-    def part(self) -> Part | None:
+    def part(self) -> ControlPlaneComponent | None:
         """The component of this cluster's control plane that the pod runs; None for any other pod."""
         parts = [part for container in self.containers if (part := container.part)]
-        return parts[0] if parts and self.namespace == NAMESPACE else None
+        return parts[0] if parts and self.namespace == CONTROL_PLANE_NAMESPACE else None
 
-    def container(self, part: Part, path: str) -> Container:
+    def container(self, part: ControlPlaneComponent, path: str) -> Container:
         """Return the container that runs this component, or else the pod's only container. Raises ManifestError."""
         candidates = [container for container in self.containers if container.part is part] or list(self.containers)
         if len(candidates) != 1:
@@ -190,7 +190,7 @@ def parse_pod(text: str, path: str) -> Pod:
         for volume in _mappings(spec.get("volumes"))
         if (source := _mapping(volume.get("hostPath")).get("path"))
     }
-    expansions = Expansions()
+    expansions = ExpansionBudget()
     return Pod(
         name=_text(metadata.get("name")),
         namespace=_text(metadata.get("namespace") or "default"),
@@ -210,7 +210,7 @@ def parse_pod(text: str, path: str) -> Pod:
 
 
 def _container(
-    entry: dict[str, Any], spec: dict[str, Any], volumes: Mapping[str, str], expansions: Expansions
+    entry: dict[str, Any], spec: dict[str, Any], volumes: Mapping[str, str], expansions: ExpansionBudget
 ) -> Container:
     variables: dict[str, str] = {}
     for variable in _mappings(entry.get("env")):
@@ -248,7 +248,7 @@ def _ports(entry: dict[str, Any], *, on_host: bool) -> Iterator[int]:
             yield number
 
 
-def _expand_references(text: object, variables: Mapping[str, str], expansions: Expansions) -> str:
+def _expand_references(text: object, variables: Mapping[str, str], expansions: ExpansionBudget) -> str:
     """Replace `$(NAME)` with the variable's value and `$$` with `$`, leaving unknown variables unchanged."""
 
     def value(match: re.Match[str]) -> str:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import name_of
-from orchestrator.core.hosts.static_pods import Part, files_of
+from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
 from orchestrator.errors import RefusedError
 
 
-def distribution_of(facts_by_distro: Mapping[str, HostFacts]) -> str:
+def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
     """Return the name of a master's distribution, given the master's facts as each distribution parses them.
 
     Raises RefusedError if the host has no etcd member. The message says where etcd runs, if that is known.
@@ -23,11 +23,11 @@ def distribution_of(facts_by_distro: Mapping[str, HostFacts]) -> str:
     return "systemd" if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service") else "kubeadm"
 
 
-def etcd_is(distribution: str, facts: HostFacts) -> str:
+def describe_etcd_setup(distribution: str, facts: HostFacts) -> str:
     """Describe what starts etcd on this master, or return an empty string if the distribution already implies it."""
     if distribution != "kubeadm":
         return ""
-    return "a static pod" if files_of(facts.pods, Part.ETCD) else "a unit of systemd"
+    return "a static pod" if manifest_names(facts.pods, ControlPlaneComponent.ETCD) else "a unit of systemd"
 
 
 def _has_unit(facts: HostFacts, unit: str) -> bool:
@@ -35,7 +35,7 @@ def _has_unit(facts: HostFacts, unit: str) -> bool:
 
 
 def _no_member_message(facts: HostFacts) -> str:
-    elsewhere = ", ".join(sorted({name_of(url) for url in facts.api.etcd_servers}))
+    elsewhere = ", ".join(sorted({url_host(url) for url in facts.api.etcd_servers}))
     if elsewhere:
         return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; name one of these hosts"
     reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"

@@ -14,9 +14,9 @@ from types import MappingProxyType
 from typing import Any
 from urllib.parse import urlsplit
 
-from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.etcd_config import DEFAULT_QUOTA_BYTES, NO_QUOTA_BYTES, EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import ApiServerFacts
-from orchestrator.core.hosts.network import is_address, ports_in
+from orchestrator.core.hosts.network import is_address, url_ports
 from orchestrator.core.text import to_int
 from orchestrator.distros.host_yaml import read_documents
 
@@ -28,7 +28,7 @@ _JOIN_SETTINGS = (
 """Settings that a member needs however it is started: its addresses, TLS rules, timeouts and limits."""
 
 _KEY_FILES = ("cert", "key", "client-cert", "client-key")
-READ = (
+USED_ETCD_SETTINGS = (
     *("name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-token"),
     *("listen-client-urls", "listen-client-http-urls"),
     *(f"{prefix}{name}-file" for prefix in ("", "peer-") for name in ("trusted-ca", *_KEY_FILES)),
@@ -41,14 +41,14 @@ _SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-cl
 
 _WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 
-Words = tuple[tuple[str, str], ...]
+FlagPairs = tuple[tuple[str, str], ...]
 
 
 class SettingsError(ValueError):
     """The configuration lacks a setting that a restore needs; the message says what is missing and in which file."""
 
 
-def flags(words: Sequence[str]) -> Words:
+def extract_flags(words: Sequence[str]) -> FlagPairs:
     """Return the names and values of a command line's flags, in order.
 
     A flag may occur more than once. A flag without a value has the value `true`.
@@ -64,10 +64,10 @@ def flags(words: Sequence[str]) -> Words:
     return tuple(pairs)
 
 
-def flag_settings(words: Words) -> dict[str, str]:
+def flag_settings(flag_pairs: FlagPairs) -> dict[str, str]:
     """Turn etcd's flags into settings. The last occurrence of a flag wins, except that feature gates accumulate."""
-    gates = [value for name, value in words if name == "feature-gates"]
-    return dict(words) | ({"feature-gates": ",".join(gates)} if gates else {})
+    gates = [value for name, value in flag_pairs if name == "feature-gates"]
+    return dict(flag_pairs) | ({"feature-gates": ",".join(gates)} if gates else {})
 
 
 def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]:
@@ -79,7 +79,7 @@ def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]
     }
 
 
-def etcd_config(
+def build_etcd_config(
     settings: Mapping[str, str],
     path: str,
     *,
@@ -97,11 +97,11 @@ def etcd_config(
     certificate paths to paths on the host, and ``on_host`` translates all other paths.
     """
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
-    name, (peer_url, *other_peer_urls) = required(settings, "name", path), _peer_urls(settings, path)
+    name, (peer_url, *other_peer_urls) = require_setting(settings, "name", path), _peer_urls(settings, path)
     single_member_cluster = ",".join(f"{name}={url}" for url in (peer_url, *other_peer_urls))
     prefixes_with_client_cert = [prefix for prefix in ("", "peer-") if settings.get(f"{prefix}client-cert-file")]
     peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in prefixes_with_client_cert else []
-    client_url = required(settings, "advertise-client-urls", path).split(",")[0]
+    client_url = require_setting(settings, "advertise-client-urls", path).split(",")[0]
     http_url = _http_url(http_urls, client_url)
     return EtcdConfig(
         member=name,
@@ -135,19 +135,19 @@ def etcd_config(
     )
 
 
-def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServerFacts:
+def build_api_server_facts(flag_pairs: FlagPairs, on_host: Callable[[str], str] = str) -> ApiServerFacts:
     """Read from an API server's command line the settings that all masters must share.
 
     Source: Kubernetes, command line reference of kube-apiserver.
     """
 
     def paths(flag: str) -> tuple[str, ...]:
-        return tuple(on_host(value) for name, value in words if name == flag and value)
+        return tuple(on_host(value) for name, value in flag_pairs if name == flag and value)
 
     def list_values(flag: str) -> tuple[str, ...]:
-        return tuple(part for name, value in words if name == flag for part in value.split(",") if part)
+        return tuple(part for name, value in flag_pairs if name == flag for part in value.split(",") if part)
 
-    bind_address = dict(words).get("bind-address", "")
+    bind_address = dict(flag_pairs).get("bind-address", "")
     return ApiServerFacts(
         address=bind_address if is_address(bind_address) and bind_address not in _WILDCARD_ADDRESSES else "",
         client_ca="".join(paths("client-ca-file")[-1:]),
@@ -155,28 +155,30 @@ def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServerFa
             dict.fromkeys((*paths("service-account-key-file"), *paths("service-account-signing-key-file")))
         ),
         encryption="".join(paths("encryption-provider-config")[-1:]),
-        etcd_prefix="/" + dict(words).get("etcd-prefix", "/registry").strip("/"),
+        etcd_prefix="/" + dict(flag_pairs).get("etcd-prefix", "/registry").strip("/"),
         etcd_servers=list_values("etcd-servers"),
         etcd_overrides=list_values("etcd-servers-overrides"),
-        api_flags=tuple(f"--{name}={value}" for name, value in words if name in ("runtime-config", "feature-gates")),
+        api_flags=tuple(
+            f"--{name}={value}" for name, value in flag_pairs if name in ("runtime-config", "feature-gates")
+        ),
     )
 
 
-def required(settings: Mapping[str, str], name: str, path: str) -> str:
+def require_setting(settings: Mapping[str, str], name: str, path: str) -> str:
     """Return the setting with that name. Raises SettingsError if it is missing."""
     if not settings.get(name):
         raise SettingsError(f"{path}: etcd's --{name} is neither an argument nor, as ETCD_..., in the environment")
     return settings[name]
 
 
-def certificates_in(folder: str | None, on_host: Callable[[str], str] = str) -> Callable[[str], str]:
+def certificate_path_mapper(directory: str | None, on_host: Callable[[str], str] = str) -> Callable[[str], str]:
     """Return a function that translates a certificate's path to its path on the host.
 
     If the inventory names a certificate ``directory``, the file is looked up there. Otherwise ``on_host`` is applied.
     """
 
     def certificate(path: str) -> str:
-        return posixpath.join(folder, posixpath.basename(path)) if folder and path else on_host(path)
+        return posixpath.join(directory, posixpath.basename(path)) if directory and path else on_host(path)
 
     return certificate
 
@@ -187,7 +189,7 @@ _PEER_URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?",
 
 def _peer_urls(settings: Mapping[str, str], path: str) -> list[str]:
     """Return the member's peer URLs, sorted as etcd sorts them (client/pkg/types/urls.go)."""
-    urls = sorted(url.strip() for url in required(settings, "initial-advertise-peer-urls", path).split(","))
+    urls = sorted(url.strip() for url in require_setting(settings, "initial-advertise-peer-urls", path).split(","))
     for url in urls:
         if not _PEER_URL.fullmatch(url):
             raise SettingsError(f"{path}: {url!r} is not the URL of a peer")
@@ -196,7 +198,7 @@ def _peer_urls(settings: Mapping[str, str], path: str) -> list[str]:
 
 def client_ports(settings: Mapping[str, str]) -> frozenset[int]:
     """Return the ports at which etcd serves clients."""
-    return ports_in(",".join(settings.get(f"{kind}-client-urls", "") for kind in ("listen", "advertise")))
+    return url_ports(",".join(settings.get(f"{kind}-client-urls", "") for kind in ("listen", "advertise")))
 
 
 def data_directory(settings: Mapping[str, str], working_directory: str) -> str:
@@ -239,7 +241,7 @@ def _checks_peers(settings: Mapping[str, str]) -> bool:
 
 def _quota(text: str) -> int:
     """Read the quota: 0 means etcd's default, and a negative value means none (etcd 3.6, server/storage/quota.go)."""
-    return NO_QUOTA_BYTES if text.startswith("-") else to_int(text) or QUOTA_BYTES
+    return NO_QUOTA_BYTES if text.startswith("-") else to_int(text) or DEFAULT_QUOTA_BYTES
 
 
 def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], str], *, as_client: bool) -> Tls:

@@ -12,12 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 
-from orchestrator.core.hosts.static_pods import Part, StaticPod
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import printable
 from orchestrator.distros.etcd_choice import choose_etcd
-from orchestrator.distros.host_files import READ
+from orchestrator.distros.host_files import INPUT_FILE_FLAG_SUFFIXES
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory
 
@@ -28,13 +28,13 @@ _MAX_FLAGS = 500
 """kube-apiserver has about 200 flags."""
 
 
-def manifests(facts: Mapping[str, str]) -> dict[str, str]:
+def manifest_texts(facts: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each manifest, by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("static_pod_"))
     return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
 
 
-def configurations(facts: Mapping[str, str]) -> dict[str, str]:
+def etcd_config_texts(facts: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each file that may be the configuration of an etcd pod, by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("pod_config_"))
     return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
@@ -47,9 +47,9 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     """
     unread = facts.get("unread_pods", "").splitlines()[:_MAX_FILES]
     pods, findings = [], [_unread_finding(host, path) for path in unread]
-    for path, text in manifests(facts).items():
+    for path, text in manifest_texts(facts).items():
         try:
-            pods.append(_static_pod(path, parse_pod(text, path), configurations(facts)))
+            pods.append(_static_pod(path, parse_pod(text, path), etcd_config_texts(facts)))
         except ManifestError as error:
             findings.append(_ignored_finding(host, str(error)))
     pods, etcd_findings = choose_etcd(host, pods)
@@ -70,12 +70,12 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
     if main_containers and len(main_containers[0].flags) > _MAX_FLAGS:
         raise ManifestError(f"{path} has more than {_MAX_FLAGS} flags")
     settings: dict[str, str] = {}
-    if pod.part is Part.ETCD:
+    if pod.part is ControlPlaneComponent.ETCD:
         with suppress(ManifestError):  # `read_member` reports it
             settings = main_containers[0].effective_settings(files, path)
     return StaticPod(
         client_ports=client_ports(settings),
-        data=main_containers[0].on_host(data_directory(settings, main_containers[0].working_directory))
+        data=main_containers[0].to_host_path(data_directory(settings, main_containers[0].working_directory))
         if settings
         else "",
         path=path,
@@ -83,7 +83,7 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
         name=pod.name,
         namespace=pod.namespace,
         images=tuple(container.image for container in pod.containers),
-        flags=tuple((name, main_containers[0].on_host(value)) for name, value in main_containers[0].flags)
+        flags=tuple((name, main_containers[0].to_host_path(value)) for name, value in main_containers[0].flags)
         if main_containers
         else (),
         files=tuple(dict.fromkeys((*pod.required, *(_input_files(main_containers[0]) if main_containers else ())))),
@@ -93,14 +93,18 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
 
 def _input_files(container: Container) -> Iterator[str]:
     """Yield the host paths of the mounted files that the container's flags name. etcd's files have their own checks."""
-    for name, value in container.flags if container.part is not Part.ETCD else ():
-        if value.startswith("/") and name.endswith(READ) and (host_path := container.mounted(value)):
+    for name, value in container.flags if container.part is not ControlPlaneComponent.ETCD else ():
+        if (
+            value.startswith("/")
+            and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
+            and (host_path := container.mounted_host_path(value))
+        ):
             yield host_path
 
 
 def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
     """Block if a component has two manifests. kubelet runs both, so a copy starts a second etcd on the same data."""
-    for part in Part:
+    for part in ControlPlaneComponent:
         duplicates = sorted(
             (pod for pod in pods if pod.part is part), key=lambda pod: (not _has_standard_name(pod), pod.path)
         )

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.text import to_int
-from orchestrator.distros.command import Expansions, behind_shell
+from orchestrator.distros.command import ExpansionBudget, unwrap_shell
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
 """The properties that `templates/host/lib/unit_facts.sh` queries, in this order."""
@@ -68,12 +68,12 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
     # ExecStart has the D-Bus type a(sasbttttuii): the number of commands, then the first command's executable, its
     # number of words, the words, and the status of its last run.
     count = to_int(start[2]) if len(start) > 2 else 0
-    expansions = Expansions()
+    expansions = ExpansionBudget()
     argv = tuple(word for raw in start[3 : 3 + count] for word in _expand_variables(raw, environment, expansions))
     user, directory, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
     # EnvironmentFiles has the type a(sb): the count, then each path followed by whether it may be missing.
     environment_files = tuple(values.get("EnvironmentFiles", [])[1::2])
-    return Service(behind_shell(argv), environment, environment_files, user, directory.lstrip("!") or "/", root)
+    return Service(unwrap_shell(argv), environment, environment_files, user, directory.lstrip("!") or "/", root)
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:
@@ -105,7 +105,7 @@ def _decode_escapes(text: str) -> str:
     return _ESCAPE.sub(character, text)
 
 
-def _expand_variables(word: str, environment: Mapping[str, str], expansions: Expansions) -> list[str]:
+def _expand_variables(word: str, environment: Mapping[str, str], expansions: ExpansionBudget) -> list[str]:
     """Expand the variables in a word. A lone `$NAME` is split into words, whereas `${NAME}` is not."""
     if _NAME.fullmatch(word[1:]) and word.startswith("$"):
         value = expansions.replace(word, environment.get(word[1:], ""))

@@ -13,15 +13,15 @@ class WithoutAgent:
 
     aided = False
 
-    def specification(self, host: Host) -> Script | None:
+    def specification_query(self, host: Host) -> Script | None:
         """Return None, because only an agent has a cluster specification."""
         return None
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
         """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
-        return common.save(facts)
+        return common.gateway_snapshot_script(facts)
 
-    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         """Raise NotImplementedError, because only an agent can schedule a restore."""
         raise NotImplementedError("no agent that restores")
 

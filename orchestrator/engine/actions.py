@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
-from orchestrator.core.runs.progress import is_plain, resume
-from orchestrator.engine.hooks import Hooks
+from orchestrator.core.runs.progress import is_plain_command, suggest_resume
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import HaltedError
 from orchestrator.ports import PushSource, Remote, Reporter
@@ -24,23 +24,23 @@ class ActionRunner:
     remotes: Mapping[str, Remote]
     reporter: Reporter
     open_source: Callable[[Push], Awaitable[PushSource]]
-    ask: Callable[[Pause], Awaitable[bool]]
-    hooks: Hooks
+    confirm_pause: Callable[[Pause], Awaitable[bool]]
+    hooks: HookRunner
     transfers: Transfers | None
 
-    async def act_all(self, steps: Sequence[Step], query: Query | None) -> Sequence[ActionOutcome]:
+    async def run_batch(self, steps: Sequence[Step], query: Query | None) -> Sequence[ActionOutcome]:
         """Run consecutive steps of one host in a single remote call.
 
         Return the outcomes up to and including the first failure. If all steps succeed, ``query`` runs in the same
         call, and the last outcome carries its output. A step that is not a plain command must be passed alone.
         """
-        if not is_plain(steps[0]):
-            return (await self.act(steps[0]),)
+        if not is_plain_command(steps[0]):
+            return (await self.run_action(steps[0]),)
         actions = tuple((step.name, self.command(step)) for step in steps)
         command = self.plan.command(query.call) if query else None
         return await self.remotes[steps[0].host].run_actions(self.attempt, actions, command)
 
-    async def act(self, step: Step) -> ActionOutcome:
+    async def run_action(self, step: Step) -> ActionOutcome:
         """Perform one step's action and return its outcome.
 
         Raises HaltedError if the step is a pause and the operator does not confirm it.
@@ -60,8 +60,8 @@ class ActionRunner:
                     lambda done_bytes: self.reporter.transfer_progress(step.host, done_bytes, total_bytes),
                 )
             case Pause() as pause:
-                if not await self.ask(pause):
-                    raise HaltedError(pause.question, resume(self.plan.run, pause.answer_flag))
+                if not await self.confirm_pause(pause):
+                    raise HaltedError(pause.question, suggest_resume(self.plan.run, pause.answer_flag))
             case LocalHook() as hook:
                 return await self.hooks.run(step, hook)
         return await remote.run_action(step.name, self.attempt, self.command(step))
@@ -70,7 +70,7 @@ class ActionRunner:
         def report_progress(done_bytes: int, total_bytes: int) -> None:
             self.reporter.transfer_progress(host, done_bytes, total_bytes)
 
-        return await transfers.bring(host, push, lambda: self.open_source(push), report_progress)
+        return await transfers.copy_to(host, push, lambda: self.open_source(push), report_progress)
 
     def command(self, step: Step) -> Command:
         """Return the command that the step runs on its host. The command's marker records that the step finished."""

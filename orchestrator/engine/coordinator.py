@@ -14,33 +14,40 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.model.outcome import ActionResult, Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import ask_others, can_wait, missed_phases, next_phase, with_late_advice, without_late
-from orchestrator.core.runs.markers import Records
+from orchestrator.core.runs.late import (
+    can_wait,
+    missed_phases,
+    next_phase,
+    probe_without_hosts,
+    with_late_advice,
+    without_late,
+)
+from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import GIVE_BACK, give_back_steps, waits_for_operator
 from orchestrator.core.runs.progress import (
     barrier_error,
     batches,
-    by_host,
-    failure_of,
-    failure_of_workers,
-    resume,
-    rounds,
+    group_by_host,
+    phase_rounds,
+    step_failure_error,
+    suggest_resume,
+    worker_failure_error,
 )
-from orchestrator.core.runs.result import Result, StepEnd
-from orchestrator.core.runs.status import forgotten
+from orchestrator.core.runs.result import RunResult, StepResult
+from orchestrator.core.runs.status import missing_markers
 from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out
 from orchestrator.core.text import one_per_line
 from orchestrator.engine.actions import ActionRunner
+from orchestrator.engine.concurrency import gather_staggered
 from orchestrator.engine.fence import Fence
-from orchestrator.engine.hooks import Hooks
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
-from orchestrator.engine.side_by_side import side_by_side
 from orchestrator.engine.steps import StepRunner
-from orchestrator.engine.stop import Stop
+from orchestrator.engine.stop import StopRequest
 from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
@@ -72,12 +79,12 @@ class Coordinator:
     reporter: Reporter
     plan_source: PushSource
     open_source: Callable[[Push], Awaitable[PushSource]]
-    ask: Callable[[Pause], Awaitable[bool]]
-    hooks: Hooks
+    confirm_pause: Callable[[Pause], Awaitable[bool]]
+    hooks: HookRunner
     transfers: Transfers | None = None
     late: frozenset[str] = frozenset()
-    stop: Stop = field(default_factory=Stop)
-    result: Result = field(default_factory=Result)
+    stop: StopRequest = field(default_factory=StopRequest)
+    result: RunResult = field(default_factory=RunResult)
     _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
     _stragglers: Stragglers = field(init=False)
@@ -96,50 +103,50 @@ class Coordinator:
             remotes=self.remotes,
             reporter=self.reporter,
             open_source=self.open_source,
-            ask=self.ask,
+            confirm_pause=self.confirm_pause,
             hooks=self.hooks,
             transfers=self.transfers,
         )
         self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
         self._recorder = ResultRecorder(self.result, self.clock)
 
-    async def run(self) -> Result:
+    async def run(self) -> RunResult:
         """Execute the plan, continuing from the state that the hosts' markers show. Raises OrchestratorError."""
         try:
             return await self._run()
         except (LockedError, InterruptedRunError):
             raise
         except OrchestratorError:
-            await self._fence.refuse_fenced()
+            await self._fence.raise_if_fenced()
             raise
 
     @property
-    def records(self) -> Records:
+    def records(self) -> RecordsByHost:
         """The markers of each settled host, plus the steps that this attempt has started since it read them."""
         return {host: [*markers, *self._runner.progress.get(host, ())] for host, markers in self._fence.records.items()}
 
-    async def _run(self) -> Result:
-        self.stop.gracefully = True
+    async def _run(self) -> RunResult:
+        self.stop.is_graceful = True
         self._recorder.attempt_started()
         self.reporter.begin(tuple(phase.name for phase in self.plan.phases))
         self.reporter.note("waiting until no older step is running on the masters")
-        stopped = [host.name for host in self.plan.inventory.stopped if host.name not in self.late]
+        stopped = [host.name for host in self.plan.inventory.hosts_to_stop if host.name not in self.late]
         for error in (await self._fence.settle(stopped)).values():
             raise error
         records = {host: self._fence.records[host] for host in stopped}
-        if missing := forgotten(self.plan, records, self.late):
+        if missing := missing_markers(self.plan, records, self.late):
             raise HaltedError(one_per_line("settle", [f"{host}: {reason}" for host, reason in missing.items()]))
         await self._upload_plan()
         # An undo starts from the state that another run left, so its preconditions must be checked too.
-        self._runner.time_has_passed = bool(any(records.values()) or self.plan.undoes)
+        self._runner.must_recheck = bool(any(records.values()) or self.plan.undoes)
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].warm_up()
-        await self._stragglers.record()
+        await self._stragglers.write_markers()
         missed = missed_phases(self.plan, records)
         await self._run_phases(phase for phase in missed if without_late(phase, self._stragglers.hosts).steps)
         self._recorder.caught_up()
         await self._run_phases(self.plan.phases[next_phase(self.plan, records) :])
-        self._stragglers.refuse_end()
+        self._stragglers.require_none_late()
         return self.result
 
     async def _upload_plan(self) -> None:
@@ -154,51 +161,51 @@ class Coordinator:
         for host, outcome in zip(masters, await asyncio.gather(*pushes), strict=True):
             if outcome.result is not ActionResult.DONE:
                 text = f"claim: {host.name}: cannot write the plan: {outcome.detail}"
-                raise HaltedError(text, resume(self.plan.run))
+                raise HaltedError(text, suggest_resume(self.plan.run))
 
     # --- phases ---------------------------------------------------------------------------------------
 
     async def _run_phases(self, phases: Iterable[Phase]) -> None:
         for phase in phases:
-            if self._runner.time_has_passed:
-                await self._stragglers.after_pause(phase)
-            await self._phase(without_late(phase, self._stragglers.hosts))
+            if self._runner.must_recheck:
+                await self._stragglers.skip_unreachable_after_pause(phase)
+            await self._run_phase(without_late(phase, self._stragglers.hosts))
             # Record late masters first: the next phase's markers imply that all other masters finished this phase.
-            await self._stragglers.record()
+            await self._stragglers.write_markers()
 
-    async def _phase(self, phase: Phase) -> None:
+    async def _run_phase(self, phase: Phase) -> None:
         """Run one phase: check its precondition if necessary, run its steps, and wait at its barrier."""
         self._raise_if_stop_requested()
         self._log("phase", phase=phase.name)
         self.reporter.phase(phase.name, phase.title, tuple(dict.fromkeys(step.host for step in phase.steps)))
         if phase.note:
             self.reporter.note(phase.note)
-        if phase.requires and self._runner.time_has_passed:
-            verdict = await self._prober.look(phase.requires)
-            if verdict.answer is not Answer.YES:
+        if phase.requires and self._runner.must_recheck:
+            verdict = await self._prober.run_once(phase.requires)
+            if verdict.answer is not ProbeAnswer.YES:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"{phase.name}: the result of earlier phases has changed", reasons)
-                error = HaltedError(text, resume(self.plan.run))
+                error = HaltedError(text, suggest_resume(self.plan.run))
                 raise error if verdict.unreachable else with_way_out(error, self.plan, phase.name)
         started_at_s = self.clock.monotonic()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
         else:
-            await self._steps(phase)
+            await self._run_steps(phase)
         self._recorder.steps_ended(phase, started_at_s)
         if waits_for_operator(phase):
-            self._runner.time_has_passed = True
+            self._runner.must_recheck = True
         self._raise_if_stop_requested()
         if phase.barrier:
-            await self._barrier(phase, phase.barrier)
+            await self._wait_at_barrier(phase, phase.barrier)
         self._recorder.phase_ended(phase)
 
-    async def _steps(self, phase: Phase) -> None:
+    async def _run_steps(self, phase: Phase) -> None:
         """Run a phase's steps on their hosts, and raise an error if any of them fails."""
-        results: list[StepEnd] = []
-        for steps, stagger_s in rounds(phase):
-            chains = [steps] if phase.order is Order.SEQUENCE else by_host(steps)
-            results_by_chain = await side_by_side(
+        results: list[StepResult] = []
+        for steps, stagger_s in phase_rounds(phase):
+            chains = [steps] if phase.order is Order.SEQUENCE else group_by_host(steps)
+            results_by_chain = await gather_staggered(
                 chains, lambda chain: self._run_chain(chain, phase), self.clock, stagger_s
             )
             results += [result for chain in results_by_chain for result in chain]
@@ -212,11 +219,13 @@ class Coordinator:
             late_candidates = [
                 result.step.host for result in failed if any_succeeded and result.outcome and can_wait(result.step)
             ]
-            error = self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, late_candidates)
+            error = self._with_late_advice(
+                step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
+            )
             raise with_way_out(error, self.plan, phase.name) if steps_are_stuck(self.plan, phase, failed) else error
 
-    async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
-        return await self._stragglers.chain(phase, steps, lambda: self._runner.chain(steps, phase))
+    async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:
+        return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_chain(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
         """Add advice on continuing without these hosts to the error, if the phase needs only a quorum."""
@@ -241,7 +250,7 @@ class Coordinator:
             if isinstance(settle_error, LockedError):  # the worker is fine, but another attempt has taken over
                 raise settle_error
         unreachable |= {name: error.message for name, error in errors.items()}
-        failed: list[StepEnd] = []
+        failed: list[StepResult] = []
         for batch in batches(phase.steps, phase.batch):
             self._raise_if_stop_requested()
             results = await asyncio.gather(
@@ -249,7 +258,7 @@ class Coordinator:
             )
             failed += [result for (result,) in results if not result.ok]
             failed += [
-                StepEnd(step, ok=False, answer=Answer.UNKNOWN, reason=unreachable[step.host])
+                StepResult(step, ok=False, answer=ProbeAnswer.UNKNOWN, reason=unreachable[step.host])
                 for step in batch
                 if step.host in unreachable
             ]
@@ -257,7 +266,7 @@ class Coordinator:
                 break
         self.result.failed_workers = tuple(result.step.host for result in failed)
         if failed:
-            error = failure_of_workers(failed, self.plan, is_resumed=self._is_resumed)
+            error = worker_failure_error(failed, self.plan, is_resumed=self._is_resumed)
             self.result.next_step = error.next_step
             raise error
 
@@ -266,19 +275,19 @@ class Coordinator:
         for step in give_back_steps(self.plan, failed_phase, hosts):
             await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._actions.command(step))
 
-    async def _barrier(self, phase: Phase, barrier: Probe) -> None:
+    async def _wait_at_barrier(self, phase: Phase, barrier: Probe) -> None:
         """Poll the barrier's probe until it succeeds, and raise an error if it does not."""
         success_times_s: list[float] = []
 
         def on_poll(interim: ProbeVerdict) -> None:
-            if interim.answer is Answer.YES:
+            if interim.answer is ProbeAnswer.YES:
                 success_times_s.append(self.clock.monotonic())
             self.reporter.waiting(phase.name, interim.reasons)
 
         since = self._barrier_passed_at_s.get(barrier.since) if barrier.since else None
         verdict = None
         while verdict is None:
-            probe = ask_others(barrier, self._stragglers.hosts)
+            probe = probe_without_hosts(barrier, self._stragglers.hosts)
             hosts = {query.host for query in probe.looks}
             verdict = await self._stragglers.wait_or_skip_stragglers(
                 phase, hosts, self._prober.poll(probe, on_poll, since)
@@ -287,23 +296,25 @@ class Coordinator:
         now = self._barrier_passed_at_s[phase.name] = self.clock.monotonic()
         self.result.dwell_s += now - min(success_times_s, default=now)
         self._raise_if_stop_requested()
-        if verdict.answer is not Answer.YES:
+        if verdict.answer is not ProbeAnswer.YES:
             error = self._with_late_advice(
                 barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
             )
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_way_out(error, self.plan, phase.name) if is_stuck else error
-        self._recorder.barrier_opened(phase, verdict, now)
+        self._recorder.barrier_passed(phase, verdict, now)
 
     def _log(self, kind: str, **fields: object) -> None:
         """Write an event to the journal. If that fails, request a stop so that no new step starts."""
         try:
             self.journal.write(kind, **fields)
         except OSError as error:
-            self.stop.disk = f"cannot write the journal on this laptop: {error.strerror}"
+            self.stop.disk_error = f"cannot write the journal on this laptop: {error.strerror}"
 
     def _raise_if_stop_requested(self) -> None:
         if self.stop.signal_number:
-            raise InterruptedRunError("interrupted", resume(self.plan.run), signal_number=self.stop.signal_number)
-        if self.stop.disk:
-            raise HaltedError(f"{self.stop.disk}: free some space", resume(self.plan.run))
+            raise InterruptedRunError(
+                "interrupted", suggest_resume(self.plan.run), signal_number=self.stop.signal_number
+            )
+        if self.stop.disk_error:
+            raise HaltedError(f"{self.stop.disk_error}: free some space", suggest_resume(self.plan.run))

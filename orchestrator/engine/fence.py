@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.runs.markers import fenced, is_later
-from orchestrator.core.runs.progress import resume
-from orchestrator.core.timeouts import FENCE_LOOK_S, SETTLE_WAIT_S
+from orchestrator.core.runs.markers import fenced_message, supersedes
+from orchestrator.core.runs.progress import suggest_resume
+from orchestrator.core.timeouts import FENCE_QUERY_S, SETTLE_WAIT_S
 from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
 from orchestrator.ports import Remote
@@ -45,33 +45,35 @@ class Fence:
             if result.ok:
                 self.records[name] = list(result.records)
             elif result.fenced_by:
-                errors[name] = self.fenced_by(name, result.fenced_by)
+                errors[name] = self.fenced_error(name, result.fenced_by)
             elif result.busy_with:
                 text = f"{name}: the step {result.busy_with} is still running"
-                errors[name] = HaltedError(text, resume(self.plan.run))
+                errors[name] = HaltedError(text, suggest_resume(self.plan.run))
             else:
-                errors[name] = UnreachableError(f"{name}: {result.failure}: {result.detail}", resume(self.plan.run))
+                errors[name] = UnreachableError(
+                    f"{name}: {result.failure}: {result.detail}", suggest_resume(self.plan.run)
+                )
         return errors
 
-    async def refuse_fenced(self) -> None:
+    async def raise_if_fenced(self) -> None:
         """Raise LockedError if a newer attempt has taken over the run.
 
         In that case the newer attempt, not this one, decides how to handle a failure.
         """
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(FENCE_LOOK_S):
+            async with asyncio.timeout(FENCE_QUERY_S):
                 hosts = self.plan.inventory.masters
                 newest_attempts = await asyncio.gather(
                     *(read_newest_attempt(self.remotes, host, self.plan.run) for host in hosts), return_exceptions=True
                 )
                 for host, attempt in zip(hosts, newest_attempts, strict=True):
-                    if isinstance(attempt, str) and is_later(attempt, self.attempt):
-                        raise self.fenced_by(host.name, attempt)
+                    if isinstance(attempt, str) and supersedes(attempt, self.attempt):
+                        raise self.fenced_error(host.name, attempt)
 
-    def fenced_by(self, host: str, newer_attempt: str) -> LockedError:
+    def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
         """Return the error which reports that a newer attempt has fenced this one on the host."""
-        return self.locked(f"{host}: {fenced(newer_attempt)}")
+        return self.locked_error(f"{host}: {fenced_message(newer_attempt)}")
 
-    def locked(self, message: str) -> LockedError:
+    def locked_error(self, message: str) -> LockedError:
         """Return a LockedError with this message that suggests running `status`."""
         return LockedError(message, suggest_command("status", self.plan.run))

@@ -15,11 +15,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.hooks import BEGUN, LocalHook
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Plan, Step
-from orchestrator.core.runs.markers import was_cut_off
-from orchestrator.core.timeouts import FENCE_LOOK_S
+from orchestrator.core.runs.markers import was_killed
+from orchestrator.core.timeouts import FENCE_QUERY_S
 from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.ports import Clock, HostReadError, Remote
 
@@ -27,12 +27,12 @@ _NOT_RUN_EXIT_CODE = 125
 """Recorded for a hook that was never started. `env` uses the same exit status when it fails itself."""
 _MAX_TRIES = 3
 
-RunHere = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
+RunLocalHook = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
 """Runs a hook on the laptop, given the hook and its step's name. If it is cancelled, the hook keeps running."""
 
 
 @dataclass(frozen=True, slots=True)
-class Hooks:
+class HookRunner:
     """The hook runner of one attempt.
 
     Attributes:
@@ -44,24 +44,24 @@ class Hooks:
     attempt: str
     remotes: Mapping[str, Remote]
     clock: Clock
-    run_here: RunHere
-    answers: frozenset[str] = frozenset()
+    run_locally: RunLocalHook
+    confirmation_flags: frozenset[str] = frozenset()
 
     async def run(self, step: Step, hook: LocalHook) -> ActionOutcome:
         """Write the start marker, run the hook on the laptop, and write the end marker.
 
         No end marker is written if the hook timed out or was killed.
         """
-        start_outcome = await self._tell(step, step.name + BEGUN, 0)
+        start_outcome = await self._write_marker(step, step.name + BEGUN_SUFFIX, 0)
         if start_outcome.result is ActionResult.DONE:
-            start_outcome = await self._is_ours()
+            start_outcome = await self._check_still_newest()
         if start_outcome.result is not ActionResult.DONE:
-            await self._tell(step, step.name, _NOT_RUN_EXIT_CODE)
+            await self._write_marker(step, step.name, _NOT_RUN_EXIT_CODE)
             return start_outcome
-        outcome = await self.run_here(hook, step.name)
-        if outcome.exit_code is None or was_cut_off(outcome.exit_code):
+        outcome = await self.run_locally(hook, step.name)
+        if outcome.exit_code is None or was_killed(outcome.exit_code):
             return replace(outcome, result=ActionResult.DIED)
-        end_outcome = await self._tell(step, step.name, outcome.exit_code)
+        end_outcome = await self._write_marker(step, step.name, outcome.exit_code)
         if end_outcome.result is ActionResult.DONE:
             return outcome
         detail = f"it ended with exit status {outcome.exit_code}, but this could not be recorded: {end_outcome.detail}"
@@ -70,10 +70,10 @@ class Hooks:
     async def confirm(self, step: Step) -> ActionOutcome:
         """Write the end marker of a hook that the operator has confirmed as done."""
         if isinstance(step.act, LocalHook):
-            return await self._tell(step, step.name, 0)
+            return await self._write_marker(step, step.name, 0)
         return await self.remotes[step.host].run_action(step.name, self.attempt, Command(("true",)))
 
-    async def _tell(self, step: Step, name: str, exit_code: int) -> ActionOutcome:
+    async def _write_marker(self, step: Step, name: str, exit_code: int) -> ActionOutcome:
         """Write a marker with this name and exit status on every master, and return the first failure or success."""
         command = Command(("true",) if exit_code == 0 else ("sh", "-c", f"exit {exit_code}"))
         outcomes = await asyncio.gather(
@@ -84,7 +84,7 @@ class Hooks:
                 return replace(outcome, detail=f"{host}: {outcome.detail}" if host != step.host else outcome.detail)
         return ActionOutcome(ActionResult.DONE, 0)
 
-    async def _is_ours(self) -> ActionOutcome:
+    async def _check_still_newest(self) -> ActionOutcome:
         """Return a successful outcome only if this is still the newest attempt on every master.
 
         While this laptop was asleep, another one may have taken over, the operator may have done the hook's work by
@@ -99,7 +99,7 @@ class Hooks:
                 if attempt != self.attempt:
                     result = ActionResult.FENCED if attempt else ActionResult.LOST
                     return ActionOutcome(result, detail=f"{host}: attempt {attempt or 'unknown'} is the newest there")
-            if self.clock.time() - queried_at_s < FENCE_LOOK_S:
+            if self.clock.time() - queried_at_s < FENCE_QUERY_S:
                 return ActionOutcome(ActionResult.DONE, 0)
         return ActionOutcome(
             ActionResult.LOST, detail="the masters respond too slowly: another laptop may have taken over"

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES
-from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 from orchestrator.ports import HostReadError, Remote
 
 
@@ -21,8 +21,8 @@ async def read_text(remote: Remote, path: str) -> str:
     Raises HostReadError if the file is unreadable, or exceeds the size or memory limit for a host's output.
     """
     content = await read_bytes(remote, path)
-    if weight(content) > WEIGHT_MAX:
-        raise HostReadError(f"{remote.name}: cannot read {path}: {TOO_HEAVY}")
+    if estimate_parse_memory(content) > MAX_PARSE_MEMORY_BYTES:
+        raise HostReadError(f"{remote.name}: cannot read {path}: {MEMORY_LIMIT_MESSAGE}")
     return content.decode("utf-8", "replace").strip()
 
 

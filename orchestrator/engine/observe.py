@@ -7,15 +7,15 @@ import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.checks.hosts import REFUSED_REMEDY, SILENT_REMEDY
+from orchestrator.core.checks.hosts import LOGIN_REFUSED_REMEDY, UNREACHABLE_REMEDY
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.newborn import doubts, without_newborn
+from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import one_per_line, with_advice
-from orchestrator.core.timeouts import LOOK_S, SLOW_REMEDY
+from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
 from orchestrator.errors import (
     LoginError,
     NextStep,
@@ -26,7 +26,7 @@ from orchestrator.errors import (
 )
 from orchestrator.ports import Connections, WallClock
 
-STOPPED = (Role.MASTER, Role.API)
+STOPPED_ROLES = (Role.MASTER, Role.API)
 """The roles of the hosts that a restore stops. All of these hosts must be reachable."""
 
 
@@ -36,7 +36,7 @@ _LOGIN_FAILURES = (Failure.LOGIN, Failure.SUDO)
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class Observation:
     """The result of querying the hosts.
 
     Attributes:
@@ -44,22 +44,24 @@ class Seen:
         unreachable: The failed output of each other host.
     """
 
-    views: dict[str, HostFacts] = field(default_factory=dict)
-    silent: dict[str, Output] = field(default_factory=dict)
+    facts_by_host: dict[str, HostFacts] = field(default_factory=dict)
+    unreachable: dict[str, Output] = field(default_factory=dict)
 
     @property
     def reasons(self) -> dict[str, str]:
         """The reason why each unreachable host did not respond, by host name."""
-        return {name: why_silent(output) for name, output in self.silent.items()}
+        return {name: unreachable_reason(output) for name, output in self.unreachable.items()}
 
     @property
-    def slow(self) -> tuple[str, ...]:
+    def timed_out(self) -> tuple[str, ...]:
         """The hosts that could be contacted but did not respond within the time limit."""
-        return tuple(name for name, output in self.silent.items() if output.failure is Failure.TIMEOUT)
+        return tuple(name for name, output in self.unreachable.items() if output.failure is Failure.TIMEOUT)
 
-    def refuse_silent(self, inventory: Inventory) -> None:
+    def require_reachable(self, inventory: Inventory) -> None:
         """Raise UnreachableError or LoginError if a host that a restore stops did not respond."""
-        refuse_silent({name: output for name, output in self.silent.items() if inventory.host(name).role in STOPPED})
+        raise_if_unreachable(
+            {name: output for name, output in self.unreachable.items() if inventory.host(name).role in STOPPED_ROLES}
+        )
 
 
 async def observe(
@@ -69,7 +71,7 @@ async def observe(
     scripts: Mapping[str, str],
     clock: WallClock,
     only: Collection[str] | None = None,
-) -> Seen:
+) -> Observation:
     """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``."""
     names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
@@ -81,7 +83,7 @@ async def observe(
             facts_by_host[host.name] = result
         else:
             unreachable[host.name] = result
-    return Seen(await _mark_new_clusters(facts_by_host, connections, scripts), unreachable)
+    return Observation(await _mark_new_clusters(facts_by_host, connections, scripts), unreachable)
 
 
 async def _mark_new_clusters(
@@ -91,15 +93,17 @@ async def _mark_new_clusters(
 
     A suspect member is checked with a query to another master. Usually there is no suspect, so no query is sent.
     """
-    checks = list(doubts(facts_by_host))
+    checks = list(suspect_new_clusters(facts_by_host))
     results = await asyncio.gather(
-        *(connections.look(check.other, check.look.command(scripts[check.look.file])) for check in checks)
+        *(connections.query(check.other, check.query.command(scripts[check.query.file])) for check in checks)
     )
     newborn = {check.host for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"}
-    return without_newborn(facts_by_host, newborn)
+    return mark_new_clusters(facts_by_host, newborn)
 
 
-def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, next_step: NextStep | None = None) -> None:
+def raise_if_unreachable(
+    failures: Mapping[str, Output], remedy: str | None = None, next_step: NextStep | None = None
+) -> None:
     """Raise one error that names every host in ``failures``. Do nothing if there are no failures.
 
     The error is a LoginError if every host refused the login or sudo, and an UnreachableError otherwise. The default
@@ -107,24 +111,24 @@ def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, nex
     """
     if not failures:
         return
-    messages = [_with_host_prefix(name, why_silent(output)) for name, output in failures.items()]
+    messages = [_with_host_prefix(name, unreachable_reason(output)) for name, output in failures.items()]
     message = messages[0] if len(messages) == 1 else one_per_line(f"cannot examine {len(messages)} hosts", messages)
     refused = [output for output in failures.values() if output.failure in _LOGIN_FAILURES]
     error_class: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
     if all(output.failure is Failure.TIMEOUT for output in failures.values()):
-        limit_s = max(LOOK_S, *(output.limit_s for output in failures.values()))
+        limit_s = max(QUERY_S, *(output.limit_s for output in failures.values()))
         raise error_class(
-            with_advice(message, SLOW_REMEDY), suggest_retry("--host-timeout", f"{_TIMEOUT_FACTOR * limit_s:.0f}")
+            with_advice(message, SLOW_HOST_ADVICE), suggest_retry("--host-timeout", f"{_TIMEOUT_FACTOR * limit_s:.0f}")
         )
     if remedy is None:
         if any(output.failure not in (*_LOGIN_FAILURES, Failure.HOST_KEY) for output in failures.values()):
-            remedy = SILENT_REMEDY
+            remedy = UNREACHABLE_REMEDY
         else:
-            remedy = REFUSED_REMEDY if refused else ""
+            remedy = LOGIN_REFUSED_REMEDY if refused else ""
     raise error_class(with_advice(message, remedy) if remedy else message, next_step or suggest_command("check"))
 
 
-def why_silent(output: Output) -> str:
+def unreachable_reason(output: Output) -> str:
     """Return a readable reason why a host did not respond."""
     return output.detail or str(output.failure)
 
@@ -141,13 +145,13 @@ async def _gather_facts(
         return connections.failures[host.name]
     remote = connections.remotes[host.name]
     before = clock.time()
-    script = distro.look_at_host(host)
+    script = distro.host_query(host)
     output = await remote.query(script.command(scripts[script.file]))
     facts = parse_facts(output.text)
     if output.exit_code != 0 or not facts:
         return _as_failure(output)
-    host_facts = distro.read_host(host, facts, _offset(facts, before, clock.time()))
-    volume_script = distro.look_at_volume(host, host_facts) if host.role is not Role.WORKER else None
+    host_facts = distro.read_host(host, facts, _clock_offset_s(facts, before, clock.time()))
+    volume_script = distro.volume_query(host, host_facts) if host.role is not Role.WORKER else None
     if volume_script is None:
         return host_facts
     output = await remote.query(volume_script.command(scripts[volume_script.file]))
@@ -159,7 +163,7 @@ async def _gather_facts(
 FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
 
 
-def _offset(facts: dict[str, str], before: float, after: float) -> float:
+def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float:
     """Return by how many seconds the host's clock is certainly ahead of the laptop's (negative if it is behind).
 
     The host read its clock twice between the laptop's readings ``before`` and ``after``, which bounds the offset on

@@ -10,12 +10,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import Answer, Output, ProbeVerdict
+from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Plan, Probe, Query
-from orchestrator.core.proof.agreement import read_answers
-from orchestrator.core.proof.judges import judge
-from orchestrator.core.timeouts import ASKED_WITHIN_S
-from orchestrator.engine.stop import Stop
+from orchestrator.core.proof.agreement import read_agreement_output
+from orchestrator.core.proof.judges import judge_probe
+from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
+from orchestrator.engine.stop import StopRequest
 from orchestrator.ports import Clock, Remote
 
 
@@ -31,14 +31,14 @@ class Prober:
     plan: Plan
     remotes: Mapping[str, Remote]
     clock: Clock
-    stop: Stop
-    answered: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
+    stop: StopRequest
+    prefetched: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
 
-    async def look(self, probe: Probe) -> ProbeVerdict:
+    async def run_once(self, probe: Probe) -> ProbeVerdict:
         """Run all queries of the probe concurrently, and return the judge's verdict."""
         outputs = await asyncio.gather(*(self._run_query(query) for query in probe.looks))
-        verdict = judge(probe, outputs, hashed=not probe.in_turn)
-        return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is Answer.YES else verdict
+        verdict = judge_probe(probe, outputs, hashed=not probe.in_turn)
+        return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is ProbeAnswer.YES else verdict
 
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
         """Hash the etcd members one at a time, all at the first member's latest revision.
@@ -51,25 +51,27 @@ class Prober:
             assert isinstance(query.call, Script)
             call = query.call.model_copy(update={"values": {**query.call.values, "hash_at": str(revision)}})
             outputs.append(await self.remotes[query.host].query(self.plan.command(call)))
-            revision = revision or next((entry.revision for entry in read_answers(outputs[-1].text).hashes), 0)
-        verdict = judge(probe, outputs)
+            revision = revision or next((entry.revision for entry in read_agreement_output(outputs[-1].text).hashes), 0)
+        verdict = judge_probe(probe, outputs)
         hashes = {
             (entry.revision, entry.compacted_revision, entry.hash_kv)
             for output in outputs
-            for entry in read_answers(output.text).hashes
+            for entry in read_agreement_output(output.text).hashes
         }
         # Two different hashes for the same revision and compaction point are final: waiting cannot change them.
         has_conflict = len({(at, compacted) for at, compacted, _ in hashes}) < len(hashes)
-        return replace(verdict, answer=Answer.WRONG) if has_conflict and verdict.answer is Answer.NO else verdict
+        return (
+            replace(verdict, answer=ProbeAnswer.WRONG) if has_conflict and verdict.answer is ProbeAnswer.NO else verdict
+        )
 
-    def keep(self, query: Query | None, output: Output | None) -> None:
+    def remember_output(self, query: Query | None, output: Output | None) -> None:
         """Remember the output of a query that ran in the same remote call as a step."""
         if query and output:
-            self.answered[query.host] = query, output, self.clock.monotonic()
+            self.prefetched[query.host] = query, output, self.clock.monotonic()
 
     async def _run_query(self, query: Query) -> Output:
-        match self.answered.pop(query.host, None):
-            case (cached, output, at_s) if cached == query and self.clock.monotonic() - at_s < ASKED_WITHIN_S:
+        match self.prefetched.pop(query.host, None):
+            case (cached, output, at_s) if cached == query and self.clock.monotonic() - at_s < MAX_QUERY_SKEW_S:
                 return output
         return await self.remotes[query.host].query(self.plan.command(query.call))
 
@@ -86,16 +88,16 @@ class Prober:
         """
         deadline = self.clock.monotonic() + probe.wait_s
         while True:
-            verdict = await self.look(probe)
+            verdict = await self.run_once(probe)
             now = self.clock.monotonic()
-            if verdict.answer is not Answer.YES:
+            if verdict.answer is not ProbeAnswer.YES:
                 since = None
             elif since is None:
                 since = now
             if since is not None and now - since >= probe.dwell_s:
                 return verdict
             should_give_up = self.stop.requested or (since is None and now >= deadline)
-            if verdict.answer is Answer.WRONG or should_give_up:
+            if verdict.answer is ProbeAnswer.WRONG or should_give_up:
                 return verdict
             on_poll(verdict)
             remaining_s = probe.poll_s if since is None else probe.dwell_s - (now - since)

@@ -6,14 +6,14 @@ from orchestrator.core.model.outcome import ProbeVerdict
 from orchestrator.core.model.plan import Phase
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.phases import waits_for_operator
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from orchestrator.ports import Clock
 
 
 class ResultRecorder:
     """An observer of one attempt's phases, which writes to the attempt's result."""
 
-    def __init__(self, result: Result, clock: Clock) -> None:
+    def __init__(self, result: RunResult, clock: Clock) -> None:
         self._result, self._clock = result, clock
         self._was_up = False
 
@@ -33,7 +33,7 @@ class ResultRecorder:
         if waits_for_operator(phase):
             self._result.paused_s += self._clock.monotonic() - started_at_s
 
-    def barrier_opened(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
+    def barrier_passed(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
         """Record when etcd went down (stop phase), or when it came back together with the proof (start phase)."""
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s

@@ -11,7 +11,7 @@ _last_signal, _during_a_run = 0, False
 
 
 @dataclass(slots=True)
-class Stop:
+class StopRequest:
     """A request to start no new steps and let the running ones finish.
 
     Attributes:
@@ -21,13 +21,13 @@ class Stop:
     """
 
     signal_number: int = 0
-    gracefully: bool = False
-    disk: str = ""
+    is_graceful: bool = False
+    disk_error: str = ""
 
     @property
     def requested(self) -> bool:
         """Whether a signal or a disk error has requested a stop."""
-        return bool(self.signal_number or self.disk)
+        return bool(self.signal_number or self.disk_error)
 
 
 def record_signal(number: int, *, during_a_run: bool = False) -> None:
@@ -36,11 +36,11 @@ def record_signal(number: int, *, during_a_run: bool = False) -> None:
     _last_signal, _during_a_run = number, during_a_run
 
 
-def interrupted_a_run() -> bool:
+def was_run_interrupted() -> bool:
     """Return whether a plan was running when the last signal arrived. Only then is there something to resume."""
     return _during_a_run
 
 
-def interruption(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
+def interruption_error(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
     """Return the error for the last signal, or for SIGINT if none is recorded. The default next step is a retry."""
     return InterruptedRunError(message, next_step or suggest_retry(), signal_number=_last_signal or signal.SIGINT)

@@ -16,14 +16,14 @@ from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.runs.late import (
     balancer_advice,
     can_wait,
-    marker_of,
-    may_go_on,
-    may_go_on_without,
-    options_for,
+    late_marker,
+    late_options,
+    may_continue_with,
+    may_continue_without,
     without_options,
 )
-from orchestrator.core.runs.progress import resume
-from orchestrator.core.runs.result import StepEnd
+from orchestrator.core.runs.progress import suggest_resume
+from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
 from orchestrator.errors import HaltedError
@@ -53,22 +53,22 @@ class Stragglers:
     _recorded: frozenset[str] = frozenset()  # late masters that are recorded on the other masters
     _started: frozenset[str] = frozenset()  # masters whose restored etcd member is running and proven
 
-    async def after_pause(self, phase: Phase) -> None:
+    async def skip_unreachable_after_pause(self, phase: Phase) -> None:
         """Skip the masters that became unreachable during a pause, if the policy allows it.
 
         This must happen before the phase starts, because the first step of every other master queries them.
         """
-        if self._applies(phase) and all(map(can_wait, phase.steps)) and self._skips_automatically:
+        if self._allows_skipping(phase) and all(map(can_wait, phase.steps)) and self._skips_automatically:
             await self._skip_unreachable(self.plan.masters)
 
-    async def chain(
-        self, phase: Phase, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepEnd]]]
-    ) -> Sequence[StepEnd]:
+    async def run_or_skip(
+        self, phase: Phase, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepResult]]]
+    ) -> Sequence[StepResult]:
         """Call ``run`` to execute one host's steps, and return their results. A skipped host has no results."""
         hosts = frozenset(step.host for step in steps)
         if not hosts.isdisjoint(self.hosts):
             return ()
-        if not self._applies(phase) or not all(map(can_wait, steps)):
+        if not self._allows_skipping(phase) or not all(map(can_wait, steps)):
             return await run()
         results = await self.wait_or_skip_stragglers(phase, hosts, run())
         if not results:
@@ -78,7 +78,7 @@ class Stragglers:
             return results
         if not self._skips_automatically:
             return results
-        has_failed = results[-1].act_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
+        has_failed = results[-1].action_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
         return () if has_failed or await self._skip_unreachable(hosts) else results
 
     async def wait_or_skip_stragglers(
@@ -88,7 +88,7 @@ class Stragglers:
 
         If one of the hosts is skipped in the meantime, cancel the work and return None.
         """
-        if not self._applies(phase):
+        if not self._allows_skipping(phase):
             return await work
         task, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._wait_until_one_is_skipped(hosts))
         awaited: set[asyncio.Future[Any]] = {task, watch}
@@ -99,9 +99,9 @@ class Stragglers:
             task.cancel()
             watch.cancel()
 
-    def _applies(self, phase: Phase) -> bool:
+    def _allows_skipping(self, phase: Phase) -> bool:
         """Return whether the plan allows late masters in this phase."""
-        return phase.by_quorum and may_go_on(self.plan, self.plan.masters)
+        return phase.by_quorum and may_continue_with(self.plan, self.plan.masters)
 
     @property
     def _skips_automatically(self) -> bool:
@@ -115,7 +115,7 @@ class Stragglers:
             await self.clock.sleep(LATE_POLL_S if self._skips_automatically else LATE_S)
             if await self._skip_unreachable(hosts):
                 return
-            if may_go_on(self.plan, self._started) and (slow := self._active_masters(hosts) - self._started):
+            if may_continue_with(self.plan, self._started) and (slow := self._active_masters(hosts) - self._started):
                 overdue_at_s = overdue_at_s or self.clock.monotonic() + OVERDUE_S
                 reason = f"has no running etcd member {OVERDUE_S:g} s after the others"
                 if self.clock.monotonic() >= overdue_at_s and self._try_skip(slow, reason):
@@ -148,7 +148,7 @@ class Stragglers:
 
         Return whether they were skipped. Nothing happens if the remaining masters could not serve without them.
         """
-        if not masters or not may_go_on_without(self.plan, masters | self.hosts):
+        if not masters or not may_continue_without(self.plan, masters | self.hosts):
             return False
         problem = f"{join_names(sorted(masters))} {reason}"
         if self._skips_automatically:
@@ -156,30 +156,32 @@ class Stragglers:
             self.reporter.note(f"{problem}: the others continue, and `resume` restores it later")
         elif masters != self._advised:
             self._advised = masters
-            command = resume(self.plan.run, *options_for(masters | self.hosts)).line(self.plan.inventory_path)
+            command = suggest_resume(self.plan.run, *late_options(masters | self.hosts)).to_shell(
+                self.plan.inventory_path
+            )
             self.reporter.note(
                 f"{problem}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
             )
         return self._skips_automatically
 
-    async def record(self) -> None:
+    async def write_markers(self) -> None:
         """Write a marker for each newly late master on all other masters. Raises HaltedError if a write fails."""
         others = [name for name in self.plan.masters if name not in self.hosts]
         for late in sorted(self.hosts - self._recorded):
             marker_writes = (
-                self.remotes[name].run_action(marker_of(late), self.attempt, Command(("true",))) for name in others
+                self.remotes[name].run_action(late_marker(late), self.attempt, Command(("true",))) for name in others
             )
             for name, outcome in zip(others, await asyncio.gather(*marker_writes), strict=True):
                 if outcome.result is not ActionResult.DONE:
                     text = f"{name}: cannot record that {late} is late: {outcome.detail}"
-                    raise HaltedError(text, resume(self.plan.run))
+                    raise HaltedError(text, suggest_resume(self.plan.run))
             self._recorded |= {late}
             self.reporter.note(f"{late} is late until `resume` has restored it; {balancer_advice(self.plan.phases)}")
 
-    def refuse_end(self) -> None:
+    def require_none_late(self) -> None:
         """Raise HaltedError if any master is still late, because the run is then not complete."""
         if self.hosts:
             names = join_names(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
             # Repeat the --without options, because the late master may hold an older plan that excludes no host.
-            raise HaltedError(text, resume(self.plan.run, *without_options(self.plan)))
+            raise HaltedError(text, suggest_resume(self.plan.run, *without_options(self.plan)))

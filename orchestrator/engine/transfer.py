@@ -15,25 +15,25 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.model.plan import Push
-from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, held_up, next_chains
+from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, find_slow_host, next_chains
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import FileDistributor, Progress, PushSource, TransferJob
 
-MOST_TRIES = 8
+MAX_TRIES = 8
 """How many chains a host may join before its transfer fails."""
-GATHER_S = 0.05
+BATCH_DELAY_S = 0.05
 """How long to wait for more hosts before starting chains. A phase's steps start together and should share a chain."""
-ASKING_S = 10.0
+QUERY_WAIT_S = 10.0
 """How long to delay new chains while a host is still being queried: it may be hashing a partly received file."""
-WATCH_S = 1.0
+WATCH_INTERVAL_S = 1.0
 """The interval at which a running chain is checked for slow or stalled hosts."""
-STILL_S = 60.0
+STALL_TIMEOUT_S = 60.0
 """A chain is cancelled after this long without progress, because its sender has probably hung."""
 _NO_INTACT_DATA = "no intact data arrived"
 
 
 @dataclass(slots=True)
-class Waiting:
+class WaitingHost:
     """A host that is waiting to receive the file.
 
     Attributes:
@@ -43,10 +43,10 @@ class Waiting:
         sender: The master or laptop that sends to this host, known once its chain has started.
     """
 
-    have: int
-    moved: Progress
-    ended: asyncio.Future[ActionOutcome | None]
-    giver: str = LAPTOP
+    received_bytes: int
+    progress: Progress
+    outcome: asyncio.Future[ActionOutcome | None]
+    sender: str = LAPTOP
 
 
 @dataclass(slots=True)
@@ -59,13 +59,13 @@ class Transfers:
     """
 
     relay: Relay
-    carrier: FileDistributor
+    distributor: FileDistributor
     attempt: str
     note: Callable[[str], None]
     _transfers: dict[str, Transfer] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    async def bring(
+    async def copy_to(
         self,
         host: str,
         push: Push,
@@ -81,11 +81,11 @@ class Transfers:
             sha256 = push.sha256 or await source.sha256(source.size_bytes)
             if sha256 not in self._transfers:
                 job = TransferJob(source, sha256, self.attempt, {})
-                self._transfers[sha256] = Transfer(self.relay, self.carrier, job, self.note)
+                self._transfers[sha256] = Transfer(self.relay, self.distributor, job, self.note)
         transfer = self._transfers[sha256]
-        if push.source_host and self.carrier.is_connected(push.source_host):
-            transfer.has_it(push.source_host, push.source_path)
-        return await transfer.bring(host, push.path, lambda done_bytes: progress(done_bytes, source.size_bytes))
+        if push.source_host and self.distributor.is_connected(push.source_host):
+            transfer.add_sender(push.source_host, push.source_path)
+        return await transfer.copy_to(host, push.path, lambda done_bytes: progress(done_bytes, source.size_bytes))
 
     async def close(self) -> None:
         """Cancel all transfers."""
@@ -106,73 +106,73 @@ class Transfer:
     """
 
     relay: Relay
-    carrier: FileDistributor
-    load: TransferJob
+    distributor: FileDistributor
+    job: TransferJob
     note: Callable[[str], None]
-    waiting: dict[str, Waiting] = field(default_factory=dict)
-    filling: set[str] = field(default_factory=set)
-    whole: list[str] = field(default_factory=list)
+    waiting: dict[str, WaitingHost] = field(default_factory=dict)
+    receiving: set[str] = field(default_factory=set)
+    complete: list[str] = field(default_factory=list)
     slow: set[str] = field(default_factory=set)
-    bad: set[tuple[str, str]] = field(default_factory=set)
+    failed_links: set[tuple[str, str]] = field(default_factory=set)
     _pending_queries: int = 0
     _timer: asyncio.TimerHandle | None = None
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
-    def has_it(self, host: str, path: str) -> None:
+    def add_sender(self, host: str, path: str) -> None:
         """Register a host that has the whole file as a sender. Each receiver verifies the content by its sha256."""
-        if host not in self.whole:
-            self.load = replace(self.load, paths={**self.load.paths, host: path})
-            self.whole.append(host)
+        if host not in self.complete:
+            self.job = replace(self.job, paths={**self.job.paths, host: path})
+            self.complete.append(host)
 
-    async def bring(self, host: str, path: str, progress: Progress) -> ActionOutcome:
+    async def copy_to(self, host: str, path: str, progress: Progress) -> ActionOutcome:
         """Copy the file to one host, with retries, and return the outcome.
 
         Each try queries how much the host already has, and then waits for a chain to deliver the rest.
         """
-        if host not in self.whole:
-            self.load = replace(self.load, paths={**self.load.paths, host: path})
-        previous: Waiting | None = None
+        if host not in self.complete:
+            self.job = replace(self.job, paths={**self.job.paths, host: path})
+        previous: WaitingHost | None = None
         failed_senders: list[str] = []  # the senders of the latest consecutive tries that delivered nothing
-        for _ in range(MOST_TRIES):
+        for _ in range(MAX_TRIES):
             received = await self._query_received_bytes(host)
             if isinstance(received, int):
-                if previous and previous.giver in self.whole and received <= previous.have:
-                    failed_senders.append(previous.giver)
+                if previous and previous.sender in self.complete and received <= previous.received_bytes:
+                    failed_senders.append(previous.sender)
                 else:
                     failed_senders.clear()
                 if len(failed_senders) > 1:  # a single failure may have been caused by the laptop's connection
-                    self.give_up(failed_senders[-1], host, _NO_INTACT_DATA)
-                    self.bad |= {link for link in self.relay.pairs if link[0] == failed_senders[-1]}
+                    self.disable_link(failed_senders[-1], host, _NO_INTACT_DATA)
+                    self.failed_links |= {link for link in self.relay.pairs if link[0] == failed_senders[-1]}
                 previous = self._enqueue(host, received, progress)
-                outcome = await previous.ended
+                outcome = await previous.outcome
                 if outcome is None:
                     continue
             else:
                 outcome = received
             if outcome.result is ActionResult.DONE:
-                self.has_it(host, path)
+                self.add_sender(host, path)
                 for sender in failed_senders:
-                    if previous and sender != previous.giver:  # report a sender that was replaced after one failure
-                        self.give_up(sender, host, _NO_INTACT_DATA)
+                    if previous and sender != previous.sender:  # report a sender that was replaced after one failure
+                        self.disable_link(sender, host, _NO_INTACT_DATA)
             self._schedule_chains()
             return outcome
-        sender = previous.giver if previous and previous.giver else "this laptop"
+        sender = previous.sender if previous and previous.sender else "this laptop"
         return ActionOutcome(
-            ActionResult.LOST, detail=f"{path} did not arrive intact from {sender} in {MOST_TRIES} tries"
+            ActionResult.LOST, detail=f"{path} did not arrive intact from {sender} in {MAX_TRIES} tries"
         )
 
-    def _enqueue(self, host: str, received_bytes: int, progress: Progress) -> Waiting:
+    def _enqueue(self, host: str, received_bytes: int, progress: Progress) -> WaitingHost:
         """Queue a host for the next chain. A host that was believed to have the file stops being a sender."""
-        if host in self.whole:
-            self.whole.remove(host)
-        waiting = self.waiting[host] = Waiting(received_bytes, progress, asyncio.get_running_loop().create_future())
+        if host in self.complete:
+            self.complete.remove(host)
+        waiting = self.waiting[host] = WaitingHost(received_bytes, progress, asyncio.get_running_loop().create_future())
         self._schedule_chains()
         return waiting
 
-    def give_up(self, sender: str, receiver: str, reason: str) -> None:
+    def disable_link(self, sender: str, receiver: str, reason: str) -> None:
         """Exclude a link from future chains, and report that to the operator once."""
-        if (sender, receiver) not in self.bad:
-            self.bad.add((sender, receiver))
+        if (sender, receiver) not in self.failed_links:
+            self.failed_links.add((sender, receiver))
             self.note(f"{sender or 'this laptop'} cannot send the file to {receiver}: {reason}")
 
     async def close(self) -> None:
@@ -186,7 +186,7 @@ class Transfer:
     async def _query_received_bytes(self, host: str) -> int | ActionOutcome:
         self._pending_queries += 1
         try:
-            return await self.carrier.received_bytes(host, self.load)
+            return await self.distributor.received_bytes(host, self.job)
         finally:
             self._pending_queries -= 1
 
@@ -194,22 +194,24 @@ class Transfer:
         """Restart the timer that starts new chains for the waiting hosts."""
         if self._timer:
             self._timer.cancel()
-        delay_s = ASKING_S if self._pending_queries else GATHER_S
+        delay_s = QUERY_WAIT_S if self._pending_queries else BATCH_DELAY_S
         self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_chains)
 
     def _start_chains(self) -> None:
         state = TransferState(
-            size_bytes=self.load.source.size_bytes,
-            have={host: self.waiting[host].have for host in sorted(self.waiting, key=self._plan_position)},
-            filling=frozenset(self.filling),
-            whole=tuple(self.whole),
-            links=self.relay.pairs - self.bad,
+            size_bytes=self.job.source.size_bytes,
+            received_bytes={
+                host: self.waiting[host].received_bytes for host in sorted(self.waiting, key=self._plan_position)
+            },
+            receiving=frozenset(self.receiving),
+            complete=tuple(self.complete),
+            links=self.relay.pairs - self.failed_links,
             slow=frozenset(self.slow),
         )
         for chain in next_chains(state):
-            self.filling |= set(chain.hosts)
+            self.receiving |= set(chain.hosts)
             for sender, receiver in chain.links:
-                self.waiting[receiver].giver, self.waiting[receiver].have = sender, chain.offset
+                self.waiting[receiver].sender, self.waiting[receiver].received_bytes = sender, chain.offset
             run = ChainRun(self, chain, {host: self.waiting.pop(host) for host in chain.hosts})
             task = asyncio.create_task(run.run())
             self._tasks.add(task)
@@ -221,7 +223,7 @@ class Transfer:
 
     def chain_ended(self, chain: Chain) -> None:
         """Record that a chain has finished, and schedule new chains, in which its hosts can be senders."""
-        self.filling -= set(chain.hosts)
+        self.receiving -= set(chain.hosts)
         self._schedule_chains()
 
 
@@ -233,9 +235,9 @@ class ChainRun:
         waiting: The chain's receivers, by host name.
     """
 
-    file: Transfer
+    transfer: Transfer
     chain: Chain
-    waiting: dict[str, Waiting]
+    waiting: dict[str, WaitingHost]
     _started_at_s: float = 0.0
     _last_progress_s: float = 0.0
     _received_bytes: dict[str, int] = field(default_factory=dict)
@@ -245,23 +247,23 @@ class ChainRun:
         """Record and report how many bytes a host has received."""
         if done_bytes > self._received_bytes.get(host, -1):
             self._received_bytes[host], self._last_progress_s = done_bytes, asyncio.get_running_loop().time()
-        self.waiting[host].moved(done_bytes)
+        self.waiting[host].progress(done_bytes)
 
     def on_finished(self, host: str, outcome: ActionOutcome) -> None:
         """Pass a host's final outcome to the task that is waiting for it."""
         if outcome.result is ActionResult.DONE:
             self._finished_at_s[host] = asyncio.get_running_loop().time()
-        if not self.waiting[host].ended.done():
-            self.waiting[host].ended.set_result(outcome)
+        if not self.waiting[host].outcome.done():
+            self.waiting[host].outcome.set_result(outcome)
 
-    def on_link_failed(self, giver: str, taker: str, why: str) -> None:
+    def on_link_failed(self, sender: str, receiver: str, reason: str) -> None:
         """Exclude the failed link from future chains."""
-        self.file.give_up(giver, taker, why)
+        self.transfer.disable_link(sender, receiver, reason)
 
     async def run(self) -> None:
         """Run the chain until it finishes, stalls or is held up by a slow host."""
         self._started_at_s = self._last_progress_s = asyncio.get_running_loop().time()
-        distribution = asyncio.create_task(self.file.carrier.distribute(self.chain, self.file.load, self))
+        distribution = asyncio.create_task(self.transfer.distributor.distribute(self.chain, self.transfer.job, self))
         watchdog = asyncio.create_task(self._watch())
         try:
             await asyncio.wait((distribution, watchdog), return_when=asyncio.FIRST_COMPLETED)
@@ -274,21 +276,23 @@ class ChainRun:
     async def _watch(self) -> None:
         """Return when one host delays the others or no data flows, so that the hosts can be put into new chains."""
         while True:
-            await asyncio.sleep(WATCH_S)
+            await asyncio.sleep(WATCH_INTERVAL_S)
             now_s = asyncio.get_running_loop().time()
             complete_for_s = {host: now_s - at_s for host, at_s in self._finished_at_s.items()}
             durations_s = {host: at_s - self._started_at_s for host, at_s in self._finished_at_s.items()}
-            if slow_host := held_up(self.chain, complete_for_s, durations_s):
-                self.file.slow.add(slow_host)
-                self.file.note(f"{slow_host} is slow, and no longer sends to others")
+            if slow_host := find_slow_host(self.chain, complete_for_s, durations_s):
+                self.transfer.slow.add(slow_host)
+                self.transfer.note(f"{slow_host} is slow, and no longer sends to others")
                 return
-            if now_s - self._last_progress_s > STILL_S:
+            if now_s - self._last_progress_s > STALL_TIMEOUT_S:
                 if stalled_host := self._first_incomplete_host():
-                    self.on_link_failed(self.waiting[stalled_host].giver, stalled_host, f"no data for {STILL_S:.0f} s")
+                    self.on_link_failed(
+                        self.waiting[stalled_host].sender, stalled_host, f"no data for {STALL_TIMEOUT_S:.0f} s"
+                    )
                 return
 
     def _first_incomplete_host(self) -> str:
-        size_bytes = self.file.load.source.size_bytes
+        size_bytes = self.transfer.job.source.size_bytes
         return next((host for host in self.chain.hosts if self._received_bytes.get(host, 0) < size_bytes), "")
 
     def _release_hosts(self, error: Exception | None) -> None:
@@ -296,7 +300,7 @@ class ChainRun:
         for waiting in self.waiting.values():
             with contextlib.suppress(asyncio.InvalidStateError):
                 if error:
-                    waiting.ended.set_exception(error)
+                    waiting.outcome.set_exception(error)
                 else:
-                    waiting.ended.set_result(None)
-        self.file.chain_ended(self.chain)
+                    waiting.outcome.set_result(None)
+        self.transfer.chain_ended(self.chain)

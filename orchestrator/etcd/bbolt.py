@@ -31,7 +31,7 @@ class NoMetaError(CorruptError):
 
 
 @dataclass(frozen=True, slots=True)
-class Meta:
+class MetaPage:
     """The contents of a meta page."""
 
     page_size: int
@@ -46,7 +46,7 @@ class Meta:
         return self.pages * self.page_size
 
 
-def read_meta(buffer: memoryview) -> Meta:
+def read_meta(buffer: memoryview) -> MetaPage:
     """Return the current meta: the valid one of the two with the higher transaction number.
 
     If page 0 is damaged, page 1 is searched for at every page size that bbolt knows. Raises ``NoMetaError``.
@@ -57,7 +57,7 @@ def read_meta(buffer: memoryview) -> Meta:
     return max(valid, key=lambda meta: meta.transaction)
 
 
-def read_metas(buffer: memoryview) -> tuple[Meta | None, Meta | None]:
+def read_metas(buffer: memoryview) -> tuple[MetaPage | None, MetaPage | None]:
     """Return both metas, None for a damaged one."""
     first = _parse_meta(buffer, 0)
     offsets = (first.page_size,) if first else _PAGE_SIZES
@@ -65,7 +65,7 @@ def read_metas(buffer: memoryview) -> tuple[Meta | None, Meta | None]:
     return first, second
 
 
-def _parse_meta(buffer: memoryview, page_offset: int) -> Meta | None:
+def _parse_meta(buffer: memoryview, page_offset: int) -> MetaPage | None:
     start = page_offset + PAGE_HEADER.size
     raw = buffer[start : start + _META.size]
     if len(raw) < _META.size:
@@ -75,7 +75,7 @@ def _parse_meta(buffer: memoryview, page_offset: int) -> Meta | None:
         return None
     if checksum != _fnv1a(raw[: _META.size - 8]):
         return None
-    return Meta(page_size, root, pages, transaction, None if freelist == _NO_FREELIST else freelist)
+    return MetaPage(page_size, root, pages, transaction, None if freelist == _NO_FREELIST else freelist)
 
 
 def _fnv1a(data: memoryview) -> int:
@@ -87,17 +87,17 @@ def _fnv1a(data: memoryview) -> int:
 
 
 _LEAF = struct.Struct("<IIII")  # flags, position, key size, value size
-LEAF_BYTES = _LEAF.size  # of an element's header
+LEAF_HEADER_BYTES = _LEAF.size  # of an element's header
 _BRANCH = struct.Struct("<IIQ")  # position, key size, page id
 _BUCKET = struct.Struct("<QQ")  # root page id, sequence
 _BRANCH_PAGE, _LEAF_PAGE, _FREELIST_PAGE = 0x01, 0x02, 0x10
 _COUNT_OVERFLOW = 0xFFFF  # a freelist with more ids than its header can count starts with their number
 _BUCKET_FLAG = 0x01
-DEPTH_MAX = 32
+MAX_DEPTH = 32
 _MAX_BUCKETS = 64  # bounds the work on a hostile file; etcd 3.6 has 10
 
 Entry = tuple[memoryview, memoryview]
-Place = tuple[int, int, int]
+EntryOffsets = tuple[int, int, int]
 """The offsets of an entry in the buffer: the start of its key, the start of its value, and its end."""
 
 
@@ -130,21 +130,21 @@ class Page(NamedTuple):
         """Whether the page holds references to other pages."""
         return bool(self.flags & _BRANCH_PAGE)
 
-    def corrupt(self, what: str) -> CorruptError:
+    def corruption_error(self, what: str) -> CorruptError:
         """Return an error that names this page and its offset."""
         where = f"page {self.id} at byte {self.offset}" if self.id else "an inline page"
         return CorruptError(f"{where}: {what}")
 
 
 @dataclass(frozen=True, slots=True)
-class Pages:
+class PageReader:
     """The pages of a file up to its high-water mark."""
 
     buffer: memoryview
     page_size: int
     count: int
 
-    def enter(self, page_id: int, visited: bytearray) -> Page:
+    def visit(self, page_id: int, visited: bytearray) -> Page:
         """Return a page with its overflow pages, and mark them in ``visited``, which has one byte per page.
 
         Raises ``CorruptError`` if the page is invalid or was visited before.
@@ -177,7 +177,7 @@ class Database:
         if len(buffer) < self.meta.size_bytes:
             raise CorruptError(f"{self.meta.size_bytes} bytes are in use, but the file has {len(buffer)}")
         self.buffer, self._skipped = buffer, skipped
-        self._pages = Pages(buffer, self.meta.page_size, self.meta.pages)
+        self._pages = PageReader(buffer, self.meta.page_size, self.meta.pages)
         self.buckets = {bucket.name: bucket for bucket in self._top_level()}
         if len(self.buckets) > _MAX_BUCKETS:
             raise CorruptError(f"{len(self.buckets)} buckets; etcd has about 10")
@@ -188,16 +188,16 @@ class Database:
         Yields nothing if the bucket does not exist. Raises ``CorruptError``.
         """
         buffer = self.buffer
-        for start, middle, end in self.places(name):
+        for start, middle, end in self.entry_offsets(name):
             yield buffer[start:middle], buffer[middle:end]
 
-    def places(self, name: bytes) -> Iterator[Place]:
+    def entry_offsets(self, name: bytes) -> Iterator[EntryOffsets]:
         """Yield the offsets of every entry, in key order. Raises ``CorruptError``."""
         for page in self.leaves(name):
             offset = page.offset
-            for flags, start, middle, end in leaf_places(page):
+            for flags, start, middle, end in leaf_offsets(page):
                 if flags & _BUCKET_FLAG:
-                    raise page.corrupt(f"a bucket inside bucket {name!r}: etcd never creates one")
+                    raise page.corruption_error(f"a bucket inside bucket {name!r}: etcd never creates one")
                 yield offset + start, offset + middle, offset + end
 
     def leaves(self, name: bytes) -> Iterator[Page]:
@@ -219,12 +219,12 @@ class Database:
         while pending:
             page_id, depth = pending.pop()
             try:
-                page = self._pages.enter(page_id, visited)
+                page = self._pages.visit(page_id, visited)
                 if not page.flags & _LEAF_PAGE:
-                    pending += [(child, depth + 1) for _, _, child in branch_places(page, depth)][::-1]
+                    pending += [(child, depth + 1) for _, _, child in branch_offsets(page, depth)][::-1]
                     continue
                 if self._skipped is not None:
-                    leaf_places(page)
+                    leaf_offsets(page)
             except CorruptError as error:
                 if self._skipped is None or not bucket.name:
                     raise
@@ -235,9 +235,9 @@ class Database:
 
 def top_level_buckets(page: Page) -> Iterator[Bucket]:
     """Yield the buckets that a leaf of the root bucket names. Raises ``CorruptError``."""
-    for flags, start, middle, end in leaf_places(page):
+    for flags, start, middle, end in leaf_offsets(page):
         if not flags & _BUCKET_FLAG or end - middle < _BUCKET.size:
-            raise page.corrupt("an entry of the root bucket is not a bucket")
+            raise page.corruption_error("an entry of the root bucket is not a bucket")
         root, _ = _BUCKET.unpack_from(page.view, middle)
         inline = middle + _BUCKET.size
         yield Bucket(bytes(page.view[start:middle]), root, page.view[inline:end], page.offset + inline)
@@ -246,13 +246,13 @@ def top_level_buckets(page: Page) -> Iterator[Bucket]:
 def read_freelist(page: Page) -> Iterator[int]:
     """Yield the ids of the pages that are not in use. Raises ``CorruptError``."""
     if not page.flags & _FREELIST_PAGE:
-        raise page.corrupt(f"flags {page.flags:#x}: not a freelist")
+        raise page.corruption_error(f"flags {page.flags:#x}: not a freelist")
     ids = page.view[PAGE_HEADER.size :]
     skip, count = 0, page.elements
     if count == _COUNT_OVERFLOW:
         skip, count = 1, int.from_bytes(ids[:8], "little")
     if (skip + count) * 8 > len(ids):
-        raise page.corrupt(f"a freelist of {count} ids does not fit into {len(page.view)} bytes")
+        raise page.corruption_error(f"a freelist of {count} ids does not fit into {len(page.view)} bytes")
     yield from (free for (free,) in struct.iter_unpack("<Q", ids[skip * 8 : (skip + count) * 8]))
 
 
@@ -278,30 +278,30 @@ def leaf_headers(page: Page) -> Iterator[tuple[int, ...]]:
 def _elements(page: Page, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
     end = PAGE_HEADER.size + page.elements * layout.size
     if end > len(page.view):
-        raise page.corrupt(f"{page.elements} elements do not fit into {len(page.view)} bytes")
+        raise page.corruption_error(f"{page.elements} elements do not fit into {len(page.view)} bytes")
     return layout.iter_unpack(page.view[PAGE_HEADER.size : end])
 
 
 def branch_elements(page: Page, depth: int) -> Iterator[tuple[memoryview, int]]:
     """Yield (first key, page id) of each child of the page at ``depth``. Raises ``CorruptError``."""
     view = page.view
-    for start, end, child in branch_places(page, depth):
+    for start, end, child in branch_offsets(page, depth):
         yield view[start:end], child
 
 
-def branch_places(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
+def branch_offsets(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
     """Yield (key start, key end, page id) of each child, with offsets relative to the page.
 
     Raises ``CorruptError``.
     """
-    if not page.is_branch or depth >= DEPTH_MAX:
-        raise page.corrupt(f"flags {page.flags:#x} at depth {depth} are neither branch nor leaf")
+    if not page.is_branch or depth >= MAX_DEPTH:
+        raise page.corruption_error(f"flags {page.flags:#x} at depth {depth} are neither branch nor leaf")
     limit, element, free = len(page.view), PAGE_HEADER.size, PAGE_HEADER.size + page.elements * _BRANCH.size
     for position, key_size, child in _elements(page, _BRANCH):
         start = element + position
         end = start + key_size
         if start != free or end > limit:
-            raise page.corrupt(_describe_misplacement(element, start, end, free, limit))
+            raise page.corruption_error(_describe_misplacement(element, start, end, free, limit))
         yield start, end, child
         element += _BRANCH.size
         free = end
@@ -309,7 +309,7 @@ def branch_places(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
 
 def leaf_key(page: Page, index: int) -> bytes:
     """Return the key at ``index`` of a leaf that ``leaf_offsets`` has validated."""
-    element = PAGE_HEADER.size + index * LEAF_BYTES
+    element = PAGE_HEADER.size + index * LEAF_HEADER_BYTES
     _, position, size, _ = _LEAF.unpack_from(page.view, element)
     return bytes(page.view[element + position : element + position + size])
 
@@ -317,11 +317,11 @@ def leaf_key(page: Page, index: int) -> bytes:
 def leaf_elements(page: Page) -> Iterator[tuple[int, memoryview, memoryview]]:
     """Yield (flags, key, value) of each element. Raises ``CorruptError``."""
     view = page.view
-    for flags, start, middle, end in leaf_places(page):
+    for flags, start, middle, end in leaf_offsets(page):
         yield flags, view[start:middle], view[middle:end]
 
 
-def leaf_places(page: Page) -> list[tuple[int, int, int, int]]:
+def leaf_offsets(page: Page) -> list[tuple[int, int, int, int]]:
     """Return (flags, key start, value start, end) of each element, with offsets relative to the page.
 
     A stored position is relative to the element's own header. bbolt writes keys and values back to back, directly
@@ -338,9 +338,9 @@ def leaf_places(page: Page) -> list[tuple[int, int, int, int]]:
         middle = start + key_size
         end = middle + value_size
         if start != free or end > limit:
-            raise page.corrupt(_describe_misplacement(element, start, end, free, limit))
+            raise page.corruption_error(_describe_misplacement(element, start, end, free, limit))
         add((flags, start, middle, end))
-        element += LEAF_BYTES
+        element += LEAF_HEADER_BYTES
         free = end
     return places
 

@@ -11,7 +11,7 @@ from orchestrator.etcd import bbolt, keyspace
 from orchestrator.frozen import HashNumber
 
 
-class Details(BaseModel):
+class SnapshotStats(BaseModel):
     """Statistics of a snapshot file.
 
     Attributes:
@@ -31,7 +31,7 @@ class Details(BaseModel):
     leases: int
 
 
-def read_details(database: bbolt.Database, keys: keyspace.Keyspace) -> Details:
+def read_stats(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotStats:
     """Compute the statistics of a database, whose keyspace is ``keys``. Raises ``CorruptError``."""
     counts, digest = {}, 0
     for name in sorted(database.buckets):
@@ -39,12 +39,12 @@ def read_details(database: bbolt.Database, keys: keyspace.Keyspace) -> Details:
         if name == keyspace.BUCKET:
             digest, entries = keyspace.hash_all(keys, digest), keys.entries
         else:
-            for start, _, end in database.places(name):
+            for start, _, end in database.entry_offsets(name):
                 digest = crc32c(database.buffer[start:end], digest)
                 entries += 1
         counts[name.decode("ascii", "replace")] = entries
     auth = {bytes(key): bytes(value) for key, value in database.entries(b"auth")}
-    return Details(
+    return SnapshotStats(
         status_hash=digest,
         total_size_bytes=database.meta.size_bytes,
         buckets=counts,
@@ -65,14 +65,14 @@ class Bump(BaseModel):
     hash_kv: HashNumber
 
 
-def bumped(keys: keyspace.Keyspace, amount: int) -> Bump:
+def predict_bump(keys: keyspace.Keyspace, amount: int) -> Bump:
     """Predict a member's revision and HashKV after a restore with `--bump-revision AMOUNT --mark-compacted`.
 
     The restore adds an entry without key or value at the new revision, and compacts up to it. That entry and the
     newest revision of each live key remain. This was checked against etcd 3.5.16 and 3.5.30. Raises ``CorruptError``.
     """
     revision, digest = keys.last_revision + amount, crc32c(keyspace.BUCKET)
-    for start, end in keys.live_places():
+    for start, end in keys.live_offsets():
         entry = keys.buffer[start:end]
         if keyspace.user_key(entry[keyspace.REVISION_BYTES :]):  # compaction drops the empty entry of an older bump
             digest = crc32c(entry, digest)

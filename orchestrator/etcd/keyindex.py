@@ -35,7 +35,7 @@ class KeyIndex:
         self._ends.append(len(self._keys))
         self._revisions.append(mod_revision)
 
-    def take(self, user_key: bytes) -> int:
+    def pop(self, user_key: bytes) -> int:
         """Remove a key and return its revision, or ``ABSENT`` if the index does not have the key."""
         if self._table is None:
             self._table = self._sorted()
@@ -49,7 +49,7 @@ class KeyIndex:
             position += 1
         return ABSENT
 
-    def left(self) -> Iterator[bytes]:
+    def remaining(self) -> Iterator[bytes]:
         """Yield the keys that were not removed, in the order in which they were added."""
         return (self._key(ordinal) for ordinal, revision in enumerate(self._revisions) if revision != ABSENT)
 

@@ -16,12 +16,20 @@ from itertools import compress
 from crc32c import crc32c
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.bbolt import LEAF_BYTES, PAGE_HEADER, CorruptError, Database, Page, leaf_headers, leaf_places
+from orchestrator.etcd.bbolt import (
+    LEAF_HEADER_BYTES,
+    PAGE_HEADER,
+    CorruptError,
+    Database,
+    Page,
+    leaf_headers,
+    leaf_offsets,
+)
 
 ReportBytes = Callable[[int], None]
 """Receives the number of bytes read so far."""
 BUCKET = b"key"
-NEVER = -1  # the compacted revision of a store that was never compacted
+NEVER_COMPACTED = -1  # the compacted revision of a store that was never compacted
 
 REVISION_BYTES = 17
 _TOMBSTONE_BYTES = 18
@@ -61,7 +69,7 @@ class Keyspace:
         """The number of revisions and tombstones."""
         return len(self.marks)
 
-    def live_places(self) -> Iterator[tuple[int, int]]:
+    def live_offsets(self) -> Iterator[tuple[int, int]]:
         """Yield the start and end offset of every live entry, oldest first."""
         return compress(zip(self.starts, self.ends, strict=True), self.marks.translate(_IS_KEPT))
 
@@ -96,7 +104,7 @@ def read_revision(key: memoryview) -> bytes:
     return bytes(key)
 
 
-def survey(database: Database, up_to: int | None = None, report: ReportBytes | None = None) -> Keyspace:
+def scan_keyspace(database: Database, up_to: int | None = None, report: ReportBytes | None = None) -> Keyspace:
     """Locate every entry and the newest revision of each user key, ignoring revisions after ``up_to``.
 
     The inner loop dominates the run time of commands on large files, so it decodes the common case inline. Raises
@@ -107,7 +115,7 @@ def survey(database: Database, up_to: int | None = None, report: ReportBytes | N
     previous, limit, ordinal = b"", _NO_LIMIT if up_to is None else (up_to + 1).to_bytes(8, "big"), 0
     for page in _with_progress(database.leaves(BUCKET), report) if report else database.leaves(BUCKET):
         _, offset, view, _, elements = page
-        element, end, page_end = PAGE_HEADER.size, PAGE_HEADER.size + elements * LEAF_BYTES, len(view)
+        element, end, page_end = PAGE_HEADER.size, PAGE_HEADER.size + elements * LEAF_HEADER_BYTES, len(view)
         for flags, position, size, value_bytes in leaf_headers(page):
             start, before = element + position, end
             end = start + size + value_bytes
@@ -128,7 +136,7 @@ def survey(database: Database, up_to: int | None = None, report: ReportBytes | N
                 tombstones.append(ordinal)
             starts.append(offset + start)
             ends.append(offset + end)
-            previous, element, ordinal = revision, element + LEAF_BYTES, ordinal + 1
+            previous, element, ordinal = revision, element + LEAF_HEADER_BYTES, ordinal + 1
         leaves.append(ordinal)
     marks, live_keys = _marks(ordinal, newest.values(), tombstones), len(newest) - (hash(b"") in newest)
     return Keyspace(database.buffer, main_revision(previous), live_keys, starts, leaves, ends, marks)
@@ -155,10 +163,12 @@ def _marks(entries: int, kept: Iterable[int], tombstones: Iterable[int]) -> byte
 def _leaf_error(page: Page, revision: bytes, previous: bytes) -> CorruptError:
     """Return the error for a leaf that has a misplaced element or an out-of-order revision."""
     try:
-        leaf_places(page)
+        leaf_offsets(page)
     except CorruptError as error:
         return error
-    return page.corrupt(f"bucket 'key': {revision[:32].hex()} is not a revision after {previous.hex() or 'none'}")
+    return page.corruption_error(
+        f"bucket 'key': {revision[:32].hex()} is not a revision after {previous.hex() or 'none'}"
+    )
 
 
 def hash_all(keyspace: Keyspace, digest: int) -> int:
@@ -185,7 +195,7 @@ def _hash_without(keyspace: Keyspace, omitted: Iterator[int], digest: int) -> in
 
 def hash_kv_at(database: Database, revision: int, compacted_revision: int) -> int:
     """Return the HashKV at an earlier revision, which must not be below ``compacted_revision``."""
-    return hash_kv(survey(database, revision), compacted_revision)
+    return hash_kv(scan_keyspace(database, revision), compacted_revision)
 
 
 def hash_kv(keyspace: Keyspace, compacted_revision: int) -> int:

@@ -14,11 +14,11 @@ _NUMBER = rb"[\x80-\xff]{0,9}+[\0-\x7f]"
 _VALUE_HEADER = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])" % (_NUMBER, _NUMBER, _NUMBER))
 """Matches create_revision, mod_revision and version, then the value's tag and length."""
 
-VALUE_WITHIN_BYTES = 1 + 5 + 3 * (1 + 10) + 1 + 5
+MAX_VALUE_HEADER_BYTES = 1 + 5 + 3 * (1 + 10) + 1 + 5
 """An upper limit for the bytes before the value, apart from the key: two tags and lengths, and three tagged numbers."""
 
 
-class Consumer(Protocol):
+class KeyConsumer(Protocol):
     """Receives the live keys of a snapshot, in the order of their revisions."""
 
     def add(self, user_key: bytes, pair: memoryview, mod_revision: int, /) -> object:
@@ -29,10 +29,10 @@ class Consumer(Protocol):
         """
 
 
-def offer(keys: keyspace.Keyspace, *consumers: Consumer) -> None:
+def feed_live_keys(keys: keyspace.Keyspace, *consumers: KeyConsumer) -> None:
     """Pass each live key to all consumers. Raises ``CorruptError``."""
     buffer, adders = keys.buffer, [consumer.add for consumer in consumers]
-    for start, end in keys.live_places():
+    for start, end in keys.live_offsets():
         pair = buffer[start + keyspace.REVISION_BYTES : end]
         if key := keyspace.user_key(pair):  # a revision bump leaves an entry without a key
             (mod_revision,) = _MAIN.unpack_from(buffer, start)
@@ -40,7 +40,7 @@ def offer(keys: keyspace.Keyspace, *consumers: Consumer) -> None:
                 add(key, pair, mod_revision)
 
 
-def value_of(pair: memoryview) -> bytes:
+def read_value(pair: memoryview) -> bytes:
     """Return the value of an mvccpb.KeyValue, several times faster than the general decoder.
 
     Raises ``CorruptError``.
@@ -56,7 +56,7 @@ def check_values(keys: keyspace.Keyspace) -> None:
     for start, end in zip(keys.starts, keys.ends, strict=True):
         if not _match_value_header(buffer, start + keyspace.REVISION_BYTES, end):
             pair = buffer[start + keyspace.REVISION_BYTES : end]
-            value_of(pair[1:] if pair[:1] == _TOMBSTONE else pair)
+            read_value(pair[1:] if pair[:1] == _TOMBSTONE else pair)
 
 
 def _match_value_header(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:

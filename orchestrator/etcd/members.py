@@ -30,7 +30,7 @@ _SHOWN_CHARACTERS = 200
 _adapters: dict[object, TypeAdapter[Any]] = {}
 
 
-class AnswerError(ValueError):
+class ResponseError(ValueError):
     """A member's response is malformed. The message gives the reason and quotes the start of the response."""
 
 
@@ -49,7 +49,7 @@ def _from_base64(text: object) -> bytes:
 
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
-Many = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
+BoundedList = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
 """A list of bounded length, because each item and each validation error takes about a kilobyte."""
 
 
@@ -64,8 +64,8 @@ class Member(_Response):
 
     id: HexId
     name: str = ""
-    peer_urls: Many[str] = Field(validation_alias="peerURLs")
-    client_urls: Many[str] = Field((), validation_alias="clientURLs")
+    peer_urls: BoundedList[str] = Field(validation_alias="peerURLs")
+    client_urls: BoundedList[str] = Field((), validation_alias="clientURLs")
     is_learner: bool = Field(False, validation_alias="isLearner")
 
 
@@ -106,7 +106,7 @@ class Status(_Response):
     size_bytes: int = Field(0, validation_alias="dbSize")
     used_bytes: int = Field(0, validation_alias="dbSizeInUse")
     leader: HexId | None = None
-    errors: Many[str] = ()
+    errors: BoundedList[str] = ()
 
 
 class KeyValue(_Response):
@@ -123,12 +123,12 @@ class Range(_Response):
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"))
     count: int = 0
-    kvs: Many[KeyValue] = ()
+    kvs: BoundedList[KeyValue] = ()
 
 
 def parse_members(body: str) -> tuple[Member, ...]:
     """Parse the peer port's ``/members``. Raises ``ResponseError``, like all parsers here."""
-    return _parse(Many[Member], "/members", body)
+    return _parse(BoundedList[Member], "/members", body)
 
 
 def parse_hash_kv(body: str) -> HashKv:
@@ -172,4 +172,4 @@ def _parse(kind: type[T], path: str, body: str) -> T:
         reason = f"{where}: {first['msg']}" if where else first["msg"]
     except ValueError as error:
         reason = f"Invalid JSON: {error}"
-    raise AnswerError(f"invalid response from etcd on {path}: {reason}; it begins with {body[:_SHOWN_CHARACTERS]!r}")
+    raise ResponseError(f"invalid response from etcd on {path}: {reason}; it begins with {body[:_SHOWN_CHARACTERS]!r}")

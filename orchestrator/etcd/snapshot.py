@@ -49,7 +49,7 @@ class SnapshotError(RefusedError):
 
 
 @dataclass(frozen=True, slots=True)
-class Digest:
+class FileDigest:
     """The sha256 of a whole file, and whether its trailer matches the bytes before it."""
 
     sha256: str
@@ -114,7 +114,7 @@ def body_bytes(size_bytes: int) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ParsedSnapshot:
     """An intact snapshot: its facts, its database and its keyspace."""
 
     facts: SnapshotFacts
@@ -122,7 +122,7 @@ class Reading:
     keys: keyspace.Keyspace
 
 
-def digest(buffer: memoryview, progress: keyspace.ReportBytes | None = None) -> Digest:
+def hash_file(buffer: memoryview, progress: keyspace.ReportBytes | None = None) -> FileDigest:
     """Hash the file in one pass. ``progress`` receives the number of bytes read so far."""
     body = body_bytes(len(buffer))
     hashed = body < len(buffer)
@@ -134,15 +134,15 @@ def digest(buffer: memoryview, progress: keyspace.ReportBytes | None = None) -> 
             progress(end)
     intact = hashed and running.digest() == bytes(buffer[body:])
     running.update(buffer[body:])
-    return Digest(running.hexdigest(), body, hashed, intact)
+    return FileDigest(running.hexdigest(), body, hashed, intact)
 
 
 def read_snapshot(
     buffer: memoryview,
-    *consumers: live.Consumer,
+    *consumers: live.KeyConsumer,
     allow_unhashed: bool = False,
-    hashed_by: Callable[[], Digest] | None = None,
-) -> Reading:
+    hashed_by: Callable[[], FileDigest] | None = None,
+) -> ParsedSnapshot:
     """Verify the file, read it, and pass every live key to the consumers.
 
     ``buffer`` should be a read-only ``mmap``; only keys and metadata are copied out of it. A caller that hashes the
@@ -150,14 +150,14 @@ def read_snapshot(
 
     Raises ``SnapshotError``, in which case the consumers' results must be discarded.
     """
-    refuse_strange_size(buffer)
+    check_size(buffer)
     try:
-        result: Reading | SnapshotError = read_body(buffer[: body_bytes(len(buffer))], *consumers)
+        result: ParsedSnapshot | SnapshotError = read_body(buffer[: body_bytes(len(buffer))], *consumers)
     except CorruptError as error:
         result = SnapshotError(SnapshotFault.CORRUPT, f"the file is corrupt: {error}")
     except SnapshotError as error:
         result = error
-    file = hashed_by() if hashed_by else digest(buffer)
+    file = hashed_by() if hashed_by else hash_file(buffer)
     if file.hashed and not file.intact:
         raise SnapshotError(SnapshotFault.ALTERED, "the file was altered: it does not match the sha256 at its end")
     if not file.hashed and not allow_unhashed:
@@ -172,7 +172,7 @@ def read_snapshot(
     return replace(result, facts=result.facts.model_copy(update=file_facts))
 
 
-def refuse_strange_size(buffer: memoryview) -> None:
+def check_size(buffer: memoryview) -> None:
     """Raise ``SnapshotError`` if the size and the meta pages show that the file is not a complete snapshot."""
     size = len(buffer)
     if size == 0:
@@ -192,7 +192,7 @@ def refuse_strange_size(buffer: memoryview) -> None:
         )
 
 
-def read_body(body: memoryview, *consumers: live.Consumer) -> Reading:
+def read_body(body: memoryview, *consumers: live.KeyConsumer) -> ParsedSnapshot:
     """Read a file without its trailer. ``read_snapshot`` fills in the size, the sha256 and ``hashed``.
 
     Raises ``CorruptError``, or ``SnapshotError`` for a bbolt file that etcd did not write.
@@ -200,16 +200,16 @@ def read_body(body: memoryview, *consumers: live.Consumer) -> Reading:
     database = bbolt.Database(body)
     if keyspace.BUCKET not in database.buckets or b"meta" not in database.buckets:
         raise SnapshotError(SnapshotFault.FOREIGN, "the file is a bbolt database, but not etcd's")
-    keys = keyspace.survey(database)
+    keys = keyspace.scan_keyspace(database)
     if consumers:
-        live.offer(keys, *consumers)
-    return Reading(_facts(database, keys), database, keys)
+        live.feed_live_keys(keys, *consumers)
+    return ParsedSnapshot(_facts(database, keys), database, keys)
 
 
 def _facts(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotFacts:
     meta = _values(database, b"meta")
     compacted = max(_revision(meta.get(b"scheduledCompactRev")), _revision(meta.get(b"finishedCompactRev")))
-    others = sum(1 for name in database.buckets if name != keyspace.BUCKET for _ in database.places(name))
+    others = sum(1 for name in database.buckets if name != keyspace.BUCKET for _ in database.entry_offsets(name))
     cluster = _values(database, b"cluster")
     return SnapshotFacts(
         size_bytes=len(database.buffer),
@@ -255,7 +255,7 @@ def _number(value: bytes | None) -> int | None:
 
 
 def _revision(value: bytes | None) -> int:
-    return keyspace.NEVER if value is None else keyspace.main_revision(value)
+    return keyspace.NEVER_COMPACTED if value is None else keyspace.main_revision(value)
 
 
 def _members(database: bbolt.Database) -> Iterator[SnapshotMember]:

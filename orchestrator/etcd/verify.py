@@ -14,10 +14,10 @@ from enum import Enum
 from pydantic import BaseModel, ConfigDict, computed_field
 
 from orchestrator.etcd import bbolt, keyspace, live
-from orchestrator.etcd.bbolt import Bucket, CorruptError, Meta, Page, read_metas
-from orchestrator.etcd.snapshot import Digest, SnapshotError, body_bytes, digest, read_body, refuse_strange_size
+from orchestrator.etcd.bbolt import Bucket, CorruptError, MetaPage, Page, read_metas
+from orchestrator.etcd.snapshot import FileDigest, SnapshotError, body_bytes, check_size, hash_file, read_body
 
-DESCRIBED_MAX = 20
+MAX_DESCRIBED = 20
 """The number of faults that are described; the others are only counted."""
 _LARGEST_KEY = b"\xff" * 64
 _STEP_BYTES = 4 << 20
@@ -26,7 +26,7 @@ _STEP_BYTES = 4 << 20
 class Trailer(Enum):
     """The state of the sha256 at the file's end."""
 
-    FITS = "fits"
+    MATCHES = "fits"
     ALTERED = "altered"
     MISSING = "missing"
 
@@ -57,7 +57,7 @@ class Verification(BaseModel):
     @property
     def is_whole(self) -> bool:
         """Whether every page is valid and the sha256 matches."""
-        return not self.damage_count and self.trailer is Trailer.FITS
+        return not self.damage_count and self.trailer is Trailer.MATCHES
 
 
 class _ProgressThrottle:
@@ -79,7 +79,7 @@ class _Damages:
 
     def add(self, what: object) -> None:
         self.count += 1
-        if len(self.described) < DESCRIBED_MAX:
+        if len(self.described) < MAX_DESCRIBED:
             self.described.append(str(what))
 
 
@@ -93,7 +93,7 @@ class _Walk:
     """
 
     valid_keys: keyspace.Keyspace | None
-    pages: bbolt.Pages
+    pages: bbolt.PageReader
     damages: _Damages
     progress: _ProgressThrottle
     hashed_bytes: int
@@ -142,12 +142,12 @@ class _Walk:
         while pending:
             page_id, depth, low, high = pending.pop()
             try:
-                page = self.pages.enter(page_id, self.entered)
+                page = self.pages.visit(page_id, self.entered)
                 self._read += len(page.view)
                 self.progress(self.hashed_bytes + self._read)
                 if page.is_leaf:
                     if depth and not page.elements:
-                        raise page.corrupt("an empty leaf: bbolt removes these")
+                        raise page.corruption_error("an empty leaf: bbolt removes these")
                     yield page, low, high
                 else:
                     pending.extend(reversed(list(_children_with_bounds(page, depth, low, high))))
@@ -160,7 +160,7 @@ class _Walk:
             for _, key, _ in bbolt.leaf_elements(page):
                 current = bytes(key[: len(_LARGEST_KEY)])
                 if not max(low, last) <= current <= high or (current == last and len(key) < len(_LARGEST_KEY)):
-                    raise page.corrupt(f"key {current.hex()} is out of order")
+                    raise page.corruption_error(f"key {current.hex()} is out of order")
                 last = current
         except CorruptError as error:
             self.damages.add(error)
@@ -171,7 +171,7 @@ class _Walk:
             for _, key, value in bbolt.leaf_elements(page):
                 revision = keyspace.read_revision(key)
                 keyspace.user_key(value)
-                live.value_of(value)
+                live.read_value(value)
                 self.entries += 1
                 self.revision = max(self.revision, keyspace.main_revision(revision))
         except CorruptError as error:
@@ -179,7 +179,7 @@ class _Walk:
 
 
 def verify(
-    buffer: memoryview, report: keyspace.ReportBytes | None = None, hashed_by: Callable[[], Digest] | None = None
+    buffer: memoryview, report: keyspace.ReportBytes | None = None, hashed_by: Callable[[], FileDigest] | None = None
 ) -> Verification:
     """Hash the file and check every page. No content makes this raise an error.
 
@@ -188,9 +188,9 @@ def verify(
     """
     progress, damages, body = _ProgressThrottle(report), _Damages(), buffer[: body_bytes(len(buffer))]
     strict = _read_strictly(body)
-    file = hashed_by() if hashed_by else digest(buffer, progress)
+    file = hashed_by() if hashed_by else hash_file(buffer, progress)
     try:
-        refuse_strange_size(buffer)
+        check_size(buffer)
     except SnapshotError as error:
         damages.add(error.message)
     if file.hashed and not file.intact:
@@ -199,7 +199,7 @@ def verify(
     return Verification(
         size_bytes=len(buffer),
         sha256=file.sha256,
-        trailer=Trailer.MISSING if not file.hashed else Trailer.FITS if file.intact else Trailer.ALTERED,
+        trailer=Trailer.MISSING if not file.hashed else Trailer.MATCHES if file.intact else Trailer.ALTERED,
         page_size_bytes=walk.pages.page_size if walk else None,
         pages=walk.pages.count if walk else 0,
         pages_read=2 + sum(walk.entered) if walk else 0,
@@ -241,7 +241,7 @@ def _walk(
         damages.add(f"{len(body) - meta.size_bytes} bytes after the last page: a snapshot has none")
     count = min(meta.pages, len(body) // meta.page_size)
     valid_keys = strict if isinstance(strict, keyspace.Keyspace) else None
-    walk = _Walk(valid_keys, bbolt.Pages(body, meta.page_size, count), damages, progress, len(body))
+    walk = _Walk(valid_keys, bbolt.PageReader(body, meta.page_size, count), damages, progress, len(body))
     for bucket in walk.buckets(meta.root).values():
         walk.read(bucket)
     if not damages.count:
@@ -251,12 +251,12 @@ def _walk(
     return walk
 
 
-def _check_free(walk: _Walk, meta: Meta, damages: _Damages) -> None:
+def _check_free(walk: _Walk, meta: MetaPage, damages: _Damages) -> None:
     """Check that each page is either in use or free, if the file has a freelist. etcd's own files have none."""
     if meta.freelist is None:
         return
     try:
-        page = walk.pages.enter(meta.freelist, walk.entered)
+        page = walk.pages.visit(meta.freelist, walk.entered)
         free = set(bbolt.read_freelist(page))
     except CorruptError as error:
         damages.add(f"the list of free pages: {error}")
@@ -272,7 +272,7 @@ def _children_with_bounds(page: Page, depth: int, low: bytes, high: bytes) -> It
     children = [(bytes(key[: len(_LARGEST_KEY)]), child) for key, child in bbolt.branch_elements(page, depth)]
     keys = [key for key, _ in children]
     if keys != sorted(keys) or (keys and not low <= keys[0] <= keys[-1] <= high):
-        raise page.corrupt("its children are out of order")
+        raise page.corruption_error("its children are out of order")
     for (key, child), following in zip(children, [*keys[1:], high], strict=True):
         yield child, depth + 1, key, following
 

@@ -7,39 +7,39 @@ import re
 Minor = tuple[int, int]
 
 
-def parts(text: str) -> tuple[int, int, int] | None:
+def split_version(text: str) -> tuple[int, int, int] | None:
     """Parse a leading version, such as `v3.5.1` or `3.6.0-rc.0`, into three numbers. Return None if there is none."""
     match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", text)
     return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None
 
 
-def minor(text: str) -> Minor | None:
+def minor_version(text: str) -> Minor | None:
     """Return the major and minor number of a leading version, or None if there is none."""
-    version = parts(text)
+    version = split_version(text)
     return version and version[:2]
 
 
-def dotted(version: tuple[int, ...]) -> str:
+def format_version(version: tuple[int, ...]) -> str:
     """Format a version with dots, such as `3.5`."""
     return ".".join(map(str, version))
 
 
-def of_image(image: str) -> str:
+def image_version(image: str) -> str:
     """Return the version in an image's tag, such as `3.6.4` for `etcd:3.6.4-0`; empty if the tag is not a version."""
     name = image.partition("@")[0].rpartition("/")[2]
-    version = parts(name.partition(":")[2])
-    return dotted(version) if version else ""
+    version = split_version(name.partition(":")[2])
+    return format_version(version) if version else ""
 
 
-def written_by(*recorded: str | None) -> Minor | None:
+def newest_version(*recorded: str | None) -> Minor | None:
     """Return the newest of the versions that a database records, or None if it records none.
 
     A database records the cluster version and, from etcd 3.6 on, its storage version.
     """
-    return max((version for text in recorded if text and (version := minor(text))), default=None)
+    return max((version for text in recorded if text and (version := minor_version(text))), default=None)
 
 
-def why_not_started(server: Minor, written: Minor | None, downgrade_to: Minor | None) -> str:
+def startup_refusal(server: Minor, written: Minor | None, downgrade_to: Minor | None) -> str:
     """Return the reason why etcd would exit at startup with a restored database, or "" if it would start.
 
     etcd 3.6 and later compare the database's versions with their own (server/storage/schema/schema.go, Validate;
@@ -47,13 +47,15 @@ def why_not_started(server: Minor, written: Minor | None, downgrade_to: Minor | 
     server/etcdserver/api/membership/downgrade.go, mustDetectDowngrade).
     """
     if server >= (3, 6) and written and written > server:
-        return f"etcd {dotted(server)} does not start with data of {dotted(written)}"
+        return f"etcd {format_version(server)} does not start with data of {format_version(written)}"
     if server == (3, 5) and downgrade_to and downgrade_to != server:
-        return f"etcd 3.5 does not start with data of a cluster that is on its way down to {dotted(downgrade_to)}"
+        return (
+            f"etcd 3.5 does not start with data of a cluster that is on its way down to {format_version(downgrade_to)}"
+        )
     return ""
 
 
-def restores_for(tool: Minor, server: Minor) -> bool:
+def can_restore_for(tool: Minor, server: Minor) -> bool:
     """Return whether a member that this version of the restore tool created can find its peers.
 
     etcd 3.6 and later read the members from the database, where etcdctl 3.4 leaves the old ones (etcd 3.4,

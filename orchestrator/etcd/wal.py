@@ -35,7 +35,7 @@ class WalError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class LogEnd:
+class WalEnd:
     """The state at the end of a WAL.
 
     Attributes:
@@ -58,7 +58,7 @@ class LogEnd:
     is_damaged: bool = False
 
 
-def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
+def read_wal_end(name: str, pieces: Iterable[bytes]) -> WalEnd:
     """Read a WAL's last segment up to the first torn or damaged record, as etcd's own repair does.
 
     Raises ``WalError``.
@@ -66,7 +66,7 @@ def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
     match = _NAME.fullmatch(name)
     if not match:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
-    end = LogEnd(index=int(match[1], 16) - 1)
+    end = WalEnd(index=int(match[1], 16) - 1)
     unread, pieces = bytearray(), iter(pieces)
     for record, frame_bytes in _records(pieces, unread):
         if (following := _advance(end, record, frame_bytes)) is None:
@@ -104,7 +104,7 @@ def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memor
             del unread[:frame_bytes]
 
 
-def _advance(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None:
+def _advance(end: WalEnd, record: memoryview, frame_bytes: int) -> WalEnd | None:
     """Return the state after one more record, or None if the record is damaged."""
     try:
         kind, stored_crc, data = integer(record, 1), integer(record, 2), nested(record, 3)
@@ -123,7 +123,7 @@ def _advance(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None
     return end
 
 
-def commit_newest(end: LogEnd) -> bytes:
+def commit_frame(end: WalEnd) -> bytes:
     """Return the frame that marks every entry as committed when written at ``offset``; empty if none is needed."""
     if end.committed >= end.index:
         return b""

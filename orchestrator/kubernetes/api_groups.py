@@ -6,9 +6,9 @@ Source: kubernetes/kubernetes v1.20 to v1.37, pkg/kubeapiserver/default_storage_
 (SpecialDefaultResourcePrefixes) and the storage providers in pkg/registry/*/rest/storage_*.go.
 """
 
-from orchestrator.kubernetes.registry import OTHER
+from orchestrator.kubernetes.registry import OTHER_KEYS
 
-NOT_SERVED = frozenset(("masterleases", "peerserverleases", "ranges", OTHER))
+NOT_SERVED = frozenset(("masterleases", "peerserverleases", "ranges", OTHER_KEYS))
 """Keys that API servers keep for their own use: their leases, and the addresses and ports that they allocated."""
 _BUILT_IN = {
     "": "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods "
@@ -41,7 +41,7 @@ _STORED_AS = {"controllers": "replicationcontrollers", "ingress": "ingresses"}
 """Resources that etcd stores under another name. `kubernetes.registry` handles nodes, services and endpoints."""
 
 
-def served_as(resource: str) -> str:
+def api_resource(resource: str) -> str:
     """Return `GROUP/RESOURCE` for a resource that `kubernetes.registry` names; the core group is empty.
 
     Return "" if no known API serves the resource, as for address ranges and the leases of API servers.

@@ -12,31 +12,34 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import TypeVar
 
-from orchestrator.etcd.live import VALUE_WITHIN_BYTES, value_of
+from orchestrator.etcd.live import MAX_VALUE_HEADER_BYTES, read_value
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.fields import (
-    ENCRYPTED,
+    ENCRYPTED_PREFIX,
     METADATA,
     NAME,
     STATUS,
     UID,
     Field,
+    Message,
     ObjectError,
-    Part,
-    encryption_of,
+    encryption_key,
+    get_message,
+    get_messages,
+    get_text,
+    get_texts,
     open_object,
-    part,
-    parts,
-    text,
-    texts,
 )
 from orchestrator.kubernetes.nodes import read_lease
-from orchestrator.kubernetes.registry import Folders, Landmark, read_key
+from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, read_key
 from orchestrator.kubernetes.volumes import Volume, VolumeClaim, read_claim, read_volume
 
 T = TypeVar("T")
 
-_ENCRYPTED_PREFIX, _PREFIX_SEARCH_BYTES = re.compile(re.escape(ENCRYPTED)), VALUE_WITHIN_BYTES + len(ENCRYPTED)
+_ENCRYPTED_PREFIX, _PREFIX_SEARCH_BYTES = (
+    re.compile(re.escape(ENCRYPTED_PREFIX)),
+    MAX_VALUE_HEADER_BYTES + len(ENCRYPTED_PREFIX),
+)
 _STORED_VERSIONS = Field(3, "storedVersions")
 _WEBHOOKS, _FAILURE_POLICY = Field(2, "webhooks"), Field(4, "failurePolicy")
 
@@ -99,7 +102,7 @@ class Contents(Frozen):
     tenants: dict[str, int]
 
     @property
-    def origin(self) -> dict[str, object]:
+    def cluster_facts(self) -> dict[str, object]:
         """The fields of ``SnapshotFacts`` that describe the cluster that the snapshot came from."""
         return {
             "kube_system_uid": self.kube_system_uid,
@@ -132,20 +135,20 @@ class ContentsReader:
     """Builds a ``Contents`` from the live keys: call ``add`` for each key, then ``result``."""
 
     def __init__(self) -> None:
-        self._folders = Folders()
+        self._folders = KeyCounter()
         self._encrypted: Counter[tuple[bytes, str, str]] = Counter()
-        self._objects: dict[Landmark, list[tuple[bytes, object]]] = {}
+        self._objects: dict[KnownDirectory, list[tuple[bytes, object]]] = {}
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         """Count one key. Raises ``CorruptError`` for a malformed pair, but never for a malformed object."""
         known, encryption = self._folders.add(user_key), None
         if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):
-            encryption = encryption_of(value_of(pair))
+            encryption = encryption_key(read_value(pair))
         if encryption:
             self._encrypted[user_key.rpartition(b"/")[0], *encryption] += 1
         if known:
             read = None if encryption else _READERS.get(known.kind.partition(b"/")[0])
-            self._objects.setdefault(known, []).append((user_key, _read(read, value_of(pair)) if read else None))
+            self._objects.setdefault(known, []).append((user_key, _read(read, read_value(pair)) if read else None))
 
     def result(self) -> Contents:
         """Return the summary of the keys that were added."""
@@ -192,7 +195,9 @@ class ContentsReader:
         return [value for _, value in matches if isinstance(value, wanted)]
 
     def _names(self, prefix: bytes, kind: bytes) -> tuple[str, ...]:
-        return tuple(sorted(read_key(prefix, key).name for key, _ in self._objects.get(Landmark(prefix, kind), ())))
+        return tuple(
+            sorted(read_key(prefix, key).name for key, _ in self._objects.get(KnownDirectory(prefix, kind), ()))
+        )
 
 
 def _read(reader: Callable[[bytes], object], value: bytes) -> object:
@@ -204,27 +209,27 @@ def _read(reader: Callable[[bytes], object], value: bytes) -> object:
 
 def _definition(value: bytes) -> Definition:
     definition = open_object(value)
-    name = text(definition, METADATA, NAME)
-    return Definition(name=name, stored_versions=texts(part(definition, STATUS), _STORED_VERSIONS))
+    name = get_text(definition, METADATA, NAME)
+    return Definition(name=name, stored_versions=get_texts(get_message(definition, STATUS), _STORED_VERSIONS))
 
 
 def _webhooks(kind: str) -> Callable[[bytes], tuple[Webhook, ...]]:
     def read(value: bytes) -> tuple[Webhook, ...]:
         configuration = open_object(value)
-        return tuple(_hooks(kind, text(configuration, METADATA, NAME), parts(configuration, _WEBHOOKS)))
+        return tuple(_hooks(kind, get_text(configuration, METADATA, NAME), get_messages(configuration, _WEBHOOKS)))
 
     return read
 
 
-def _hooks(kind: str, configuration: str, hooks: Iterable[Part]) -> Iterable[Webhook]:
+def _hooks(kind: str, configuration: str, hooks: Iterable[Message]) -> Iterable[Webhook]:
     for hook in hooks:
-        policy = text(hook, _FAILURE_POLICY)
-        yield Webhook(configuration=configuration, kind=kind, name=text(hook, NAME), failure_policy=policy)
+        policy = get_text(hook, _FAILURE_POLICY)
+        yield Webhook(configuration=configuration, kind=kind, name=get_text(hook, NAME), failure_policy=policy)
 
 
 def read_uid(value: bytes) -> str:
     """Return the UID of an object of any kind. Raises ``ObjectError``."""
-    return text(open_object(value), METADATA, UID)
+    return get_text(open_object(value), METADATA, UID)
 
 
 _READERS: dict[bytes, Callable[[bytes], object]] = {

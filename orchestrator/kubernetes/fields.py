@@ -15,14 +15,14 @@ from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
 
-PREFIX = b"k8s\0"
-CBOR = b"\xd9\xd9\xf7"
-Part = memoryview | dict[str, Any]
+PROTOBUF_PREFIX = b"k8s\0"
+CBOR_PREFIX = b"\xd9\xd9\xf7"
+Message = memoryview | dict[str, Any]
 """An object or a message within it."""
 
 _BASE64_TAG = 22
 _TYPE_META, _RAW = 1, 2  # of runtime.Unknown
-ENCRYPTED = b"k8s:enc:"
+ENCRYPTED_PREFIX = b"k8s:enc:"
 _HEADER_BYTES = 512
 
 
@@ -43,16 +43,16 @@ API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # of TypeMeta
 _MAP_KEY = Field(1, "")
 
 
-def open_object(value: bytes) -> Part:
+def open_object(value: bytes) -> Message:
     """Return the top-level message of a stored value. Raises ``ObjectError`` if it is encrypted or malformed."""
-    if value.startswith(PREFIX):
-        return _nested(memoryview(value)[len(PREFIX) :], _RAW)
-    if value.startswith(CBOR):
+    if value.startswith(PROTOBUF_PREFIX):
+        return _nested(memoryview(value)[len(PROTOBUF_PREFIX) :], _RAW)
+    if value.startswith(CBOR_PREFIX):
         return read_cbor(value)
     try:
         decoded = json.loads(value)
     except (ValueError, RecursionError) as error:
-        raise ObjectError(f"the value starts with {value[:12]!r}: neither {PREFIX!r} nor JSON") from error
+        raise ObjectError(f"the value starts with {value[:12]!r}: neither {PROTOBUF_PREFIX!r} nor JSON") from error
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
     return decoded
@@ -60,9 +60,9 @@ def open_object(value: bytes) -> Part:
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
     """Return `APIVERSION KIND` and the message of an object in Protocol Buffers. Raises ``ObjectError``."""
-    envelope = memoryview(value)[len(PREFIX) :]
+    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
     type_meta = _nested(envelope, _TYPE_META)
-    return f"{text(type_meta, API_VERSION)} {text(type_meta, KIND)}", _nested(envelope, _RAW)
+    return f"{get_text(type_meta, API_VERSION)} {get_text(type_meta, KIND)}", _nested(envelope, _RAW)
 
 
 def read_cbor(value: bytes) -> dict[str, Any]:
@@ -86,7 +86,7 @@ def read_cbor(value: bytes) -> dict[str, Any]:
         raise TypeError(type(item).__name__)
 
     try:
-        decoded = as_json(cbor2.loads(value[len(CBOR) :]))
+        decoded = as_json(cbor2.loads(value[len(CBOR_PREFIX) :]))
     except (cbor2.CBORError, ValueError, TypeError, RecursionError) as error:
         raise ObjectError("the object's CBOR is damaged") from error
     if not isinstance(decoded, dict):
@@ -94,7 +94,7 @@ def read_cbor(value: bytes) -> dict[str, Any]:
     return decoded
 
 
-def part(message: Part, *path: Field) -> Part:
+def get_message(message: Message, *path: Field) -> Message:
     """Return the message at the end of the path; empty if it is missing. Raises ``ObjectError``."""
     for field in path:
         if isinstance(message, memoryview):
@@ -107,7 +107,7 @@ def part(message: Part, *path: Field) -> Part:
     return message
 
 
-def parts(message: Part, field: Field) -> Iterator[Part]:
+def get_messages(message: Message, field: Field) -> Iterator[Message]:
     """Yield every message of a repeated field. Raises ``ObjectError``."""
     for value in _repeated(message, field):
         if not isinstance(value, memoryview | dict):
@@ -115,41 +115,41 @@ def parts(message: Part, field: Field) -> Iterator[Part]:
         yield value
 
 
-def names(message: Part, field: Field) -> Iterator[str]:
+def get_map_keys(message: Message, field: Field) -> Iterator[str]:
     """Yield the keys of a map. Raises ``ObjectError``."""
     if isinstance(message, memoryview):
-        yield from (text(entry, _MAP_KEY) for entry in parts(message, field))
-    elif isinstance(below := part(message, field), dict):
+        yield from (get_text(entry, _MAP_KEY) for entry in get_messages(message, field))
+    elif isinstance(below := get_message(message, field), dict):
         yield from below
 
 
-def text(message: Part, *path: Field) -> str:
+def get_text(message: Message, *path: Field) -> str:
     """Return the text at the end of the path; "" if it is missing. Raises ``ObjectError``."""
     *above, last = path
-    message = part(message, *above)
+    message = get_message(message, *above)
     if isinstance(message, memoryview):
         return str(_nested(message, last.number), "utf-8", "replace")
     return _as_text(message.get(last.name) or "", last)
 
 
-def texts(message: Part, field: Field) -> tuple[str, ...]:
+def get_texts(message: Message, field: Field) -> tuple[str, ...]:
     """Return every text of a repeated field. Raises ``ObjectError``."""
     return tuple(_as_text(value, field) for value in _repeated(message, field))
 
 
-def encryption_of(value: bytes) -> tuple[str, str] | None:
+def encryption_key(value: bytes) -> tuple[str, str] | None:
     """Return the provider and key name of an encrypted value (``k8s:enc:PROVIDER:VERSION:KEY:...``), or None.
 
     Source: kubernetes/kubernetes staging/src/k8s.io/apiserver/pkg/server/options/encryptionconfig/config.go.
     """
-    if not value.startswith(ENCRYPTED):
+    if not value.startswith(ENCRYPTED_PREFIX):
         return None
-    provider, _, rest = value[len(ENCRYPTED) : _HEADER_BYTES].partition(b":")
+    provider, _, rest = value[len(ENCRYPTED_PREFIX) : _HEADER_BYTES].partition(b":")
     key = rest.partition(b":")[2].partition(b":")[0]
     return provider.decode("utf-8", "replace"), key.decode("utf-8", "replace")
 
 
-def _repeated(message: Part, field: Field) -> Iterator[object]:
+def _repeated(message: Message, field: Field) -> Iterator[object]:
     if isinstance(message, memoryview):
         try:
             yield from (value for number, value in wire.fields(message) if number == field.number)

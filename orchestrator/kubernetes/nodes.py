@@ -10,23 +10,23 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.live import value_of
+from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import (
     KIND,
     METADATA,
     NAME,
-    PREFIX,
+    PROTOBUF_PREFIX,
     SPEC,
     STATUS,
     Field,
+    Message,
     ObjectError,
-    Part,
-    names,
+    get_map_keys,
+    get_message,
+    get_messages,
+    get_text,
     open_envelope,
     open_object,
-    part,
-    parts,
-    text,
 )
 
 NODES = "/registry/minions/"  # + node name
@@ -69,54 +69,56 @@ class Node:
 def read_lease(value: bytes) -> Lease:
     """Read a Lease. Raises ``ObjectError``."""
     lease = _open(value, "coordination.k8s.io/v1", "Lease")
-    spec = part(lease, SPEC)
+    spec = get_message(lease, SPEC)
     if isinstance(spec, memoryview):
-        renewed_at = _micro_time(part(spec, _RENEW_TIME))
+        renewed_at = _micro_time(get_message(spec, _RENEW_TIME))
     else:
-        renewed_at = _timestamp(text(spec, _RENEW_TIME))
-    return Lease(text(lease, METADATA, NAME), text(spec, _HOLDER), renewed_at)
+        renewed_at = _timestamp(get_text(spec, _RENEW_TIME))
+    return Lease(get_text(lease, METADATA, NAME), get_text(spec, _HOLDER), renewed_at)
 
 
 def read_node(value: bytes) -> Node:
     """Read a Node. Raises ``ObjectError``."""
     node = _open(value, "v1", "Node")
-    status = part(node, STATUS)
+    status = get_message(node, STATUS)
     return Node(
-        name=text(node, METADATA, NAME),
+        name=get_text(node, METADATA, NAME),
         ready=_first(status, _CONDITIONS, "Ready", _CONDITION),
         address=_first(status, _ADDRESSES, "InternalIP", _ADDRESS),
-        is_control_plane=any(label in _CONTROL_PLANE for label in names(part(node, METADATA), _LABELS)),
+        is_control_plane=any(label in _CONTROL_PLANE for label in get_map_keys(get_message(node, METADATA), _LABELS)),
         managed_by="/".join(filter(None, (_annotation(node, key) for key in _CLUSTER_API))),
     )
 
 
-def _annotation(message: Part, key: str) -> str:
-    metadata = part(message, METADATA)
+def _annotation(message: Message, key: str) -> str:
+    metadata = get_message(message, METADATA)
     if isinstance(metadata, dict):
-        return text(metadata, _ANNOTATIONS, Field(0, key))
-    return next((text(entry, _VALUE) for entry in parts(metadata, _ANNOTATIONS) if text(entry, _KEY) == key), "")
+        return get_text(metadata, _ANNOTATIONS, Field(0, key))
+    return next(
+        (get_text(entry, _VALUE) for entry in get_messages(metadata, _ANNOTATIONS) if get_text(entry, _KEY) == key), ""
+    )
 
 
-def _open(value: bytes, api_version: str, kind: str) -> Part:
+def _open(value: bytes, api_version: str, kind: str) -> Message:
     """Return the object's top-level message. Raises ``ObjectError`` if the object is of another kind."""
-    message: Part
-    if value.startswith(PREFIX):
+    message: Message
+    if value.startswith(PROTOBUF_PREFIX):
         wanted = f"{api_version} {kind}"
         got, message = open_envelope(value)
     else:
         message = open_object(value)
-        wanted, got = kind, text(message, KIND) or "another value"
+        wanted, got = kind, get_text(message, KIND) or "another value"
     if got != wanted:
         raise ObjectError(f"expected {wanted}, got {got}")
     return message
 
 
-def _first(status: Part, repeated: Field, kind: str, value: Field) -> str:
+def _first(status: Message, repeated: Field, kind: str, value: Field) -> str:
     """Return the value of the first condition or address of that type; empty if there is none."""
-    return next((text(item, value) for item in parts(status, repeated) if text(item, _TYPE) == kind), "")
+    return next((get_text(item, value) for item in get_messages(status, repeated) if get_text(item, _TYPE) == kind), "")
 
 
-def _micro_time(message: Part) -> datetime | None:
+def _micro_time(message: Message) -> datetime | None:
     """Read a MicroTime: seconds = 1 since 1970, nanos = 2; it keeps microseconds only. Raises ``ObjectError``."""
     if not message or not isinstance(message, memoryview):
         return None
@@ -152,4 +154,4 @@ class NodesReader:
         """Keep the object if it is a Node."""
         if b"/minions/" in user_key:
             with suppress(ObjectError):  # a custom resource of that name, or an encrypted one
-                self.nodes.append(read_node(value_of(pair)))
+                self.nodes.append(read_node(read_value(pair)))

@@ -25,7 +25,7 @@ _KNOWN_DIRECTORY = re.compile(
 )
 _NAMESPACES, _KUBE_SYSTEM = b"namespaces", b"kube-system"
 
-OTHER = "other keys"
+OTHER_KEYS = "other keys"
 """The resource of a key that is not an object of Kubernetes, such as ``compact_rev_key``."""
 
 
@@ -45,7 +45,7 @@ class ObjectKey(NamedTuple):
 def read_key(prefix: bytes, key: bytes) -> ObjectKey:
     """Split a key into its parts. ``prefix`` ends with a slash. Bytes that are not UTF-8 become U+FFFD."""
     if not key.startswith(prefix):
-        return ObjectKey(OTHER, "", key.decode("utf-8", "replace"))
+        return ObjectKey(OTHER_KEYS, "", key.decode("utf-8", "replace"))
     first, *rest = key[len(prefix) :].decode("utf-8", "replace").split("/")
     grouped = len(rest) > 1 and ("." in first or first == _SHARED_DIRECTORY)
     if grouped:
@@ -55,25 +55,25 @@ def read_key(prefix: bytes, key: bytes) -> ObjectKey:
     else:
         resource = _KUBECTL_NAMES.get(first, first)
     if not rest:
-        return ObjectKey(OTHER, "", first)
+        return ObjectKey(OTHER_KEYS, "", first)
     return ObjectKey(resource, rest[0] if len(rest) > 1 else "", "/".join(rest[1:] or rest))
 
 
-class Landmark(NamedTuple):
+class KnownDirectory(NamedTuple):
     """A directory that only Kubernetes writes. The text before it is a candidate for the API server's prefix."""
 
     prefix: bytes
     kind: bytes  # such as b"persistentvolumes"
 
-    def has(self, name: bytes) -> bool:
+    def is_evidence(self, name: bytes) -> bool:
         """Return whether a key with this name is evidence for the prefix. Among namespaces, only kube-system is."""
         return bool(name) and (self.kind != _NAMESPACES or name == _KUBE_SYSTEM)
 
 
-def landmark(directory: bytes) -> Landmark | None:
+def known_directory(directory: bytes) -> KnownDirectory | None:
     """Return the prefix and kind of a directory that only Kubernetes writes, or None for any other directory."""
     match = _KNOWN_DIRECTORY.fullmatch(directory)
-    return Landmark(match[1], match[2]) if match else None
+    return KnownDirectory(match[1], match[2]) if match else None
 
 
 class _DirectoryCount:
@@ -82,23 +82,23 @@ class _DirectoryCount:
     __slots__ = ("keys", "landmark", "votes")
 
     def __init__(self, name: bytes) -> None:
-        self.keys, self.votes, self.landmark = 0, 0, landmark(name)
+        self.keys, self.votes, self.landmark = 0, 0, known_directory(name)
 
 
-class Folders:
+class KeyCounter:
     """Counts keys by directory, and infers the API server's prefix from them."""
 
     def __init__(self) -> None:
         self._directories: dict[bytes, _DirectoryCount] = {}
 
-    def add(self, user_key: bytes, _pair: object = None, _revision: int = 0) -> Landmark | None:
+    def add(self, user_key: bytes, _pair: object = None, _revision: int = 0) -> KnownDirectory | None:
         """Count a key. Return its directory if the key is one that only Kubernetes writes."""
         name, _, last = user_key.rpartition(b"/")
         directory = self._directories.get(name)
         if directory is None:
             directory = self._directories[name] = _DirectoryCount(name)
         directory.keys += 1
-        if directory.landmark is None or not directory.landmark.has(last):
+        if directory.landmark is None or not directory.landmark.is_evidence(last):
             return None
         directory.votes += 1
         return directory.landmark
@@ -121,14 +121,14 @@ class Folders:
 
         return max(kinds, key=weight, default=DEFAULT_PREFIX)
 
-    def places(self, prefix: bytes) -> dict[bytes, ObjectKey]:
+    def directories(self, prefix: bytes) -> dict[bytes, ObjectKey]:
         """Return the resource and namespace of each directory."""
         return {name: read_key(prefix, name + b"/") for name in self._directories}
 
     def objects(self, prefix: bytes) -> Counter[tuple[str, str]]:
         """Return the number of objects by resource and namespace."""
         counts: Counter[tuple[str, str]] = Counter()
-        for name, key in self.places(prefix).items():
+        for name, key in self.directories(prefix).items():
             counts[key.resource, key.namespace] += self._directories[name].keys
         return counts
 

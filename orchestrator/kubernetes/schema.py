@@ -19,14 +19,21 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
-from orchestrator.kubernetes.fields import CBOR, PREFIX, ObjectError, encryption_of, open_envelope, read_cbor
+from orchestrator.kubernetes.fields import (
+    CBOR_PREFIX,
+    PROTOBUF_PREFIX,
+    ObjectError,
+    encryption_key,
+    open_envelope,
+    read_cbor,
+)
 
 Json = Any
 _EMPTY = memoryview(b"")
 _MAX_DEPTH = 64
 
 
-class Field(NamedTuple):
+class StructField(NamedTuple):
     """A field of a Go struct. ``name`` is empty if JSON inlines the field into its parent."""
 
     name: str
@@ -41,7 +48,7 @@ class UnknownField(NamedTuple):
     values: tuple[int | str, ...]
 
 
-class Decoded(NamedTuple):
+class DecodedObject(NamedTuple):
     """An object in JSON types, and its fields whose names are unknown."""
 
     value: dict[str, Json]
@@ -53,17 +60,17 @@ class Schema:
 
     def __init__(self, kinds: Mapping[str, str], structs: Mapping[str, Sequence[str]]) -> None:
         self._kinds, self._structs = kinds, structs
-        self._fields: dict[str, dict[int, Field]] = {}
+        self._fields: dict[str, dict[int, StructField]] = {}
 
-    def decode(self, value: bytes) -> Decoded:
+    def decode(self, value: bytes) -> DecodedObject:
         """Return the object of a stored value. Raises ``ObjectError``: it is encrypted, damaged, or of another kind."""
-        if encryption := encryption_of(value):
+        if encryption := encryption_key(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
-        if not value.startswith(PREFIX):
-            decoded = read_cbor(value) if value.startswith(CBOR) else _json(value)
+        if not value.startswith(PROTOBUF_PREFIX):
+            decoded = read_cbor(value) if value.startswith(CBOR_PREFIX) else _json(value)
             if not isinstance(decoded, dict) or not isinstance(decoded.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
-            return Decoded(decoded)
+            return DecodedObject(decoded)
         type_name, message = open_envelope(value)
         if type_name not in self._kinds:
             raise ObjectError(f"{type_name} is not a known kind")
@@ -74,14 +81,14 @@ class Schema:
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {error}") from error
         unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())
-        return Decoded({"apiVersion": version, "kind": kind, **decoded}, unknown)
+        return DecodedObject({"apiVersion": version, "kind": kind, **decoded}, unknown)
 
-    def fields(self, name: str) -> Mapping[int, Field]:
+    def fields(self, name: str) -> Mapping[int, StructField]:
         """Return the fields of a struct by number. The table's lines are parsed on first use."""
         if name not in self._fields:
             parsed = (line.split(" ", 3) for line in self._structs.get(name, ()))
             self._fields[name] = {
-                int(number): Field(field.removeprefix("-"), flags, kind) for number, field, flags, kind in parsed
+                int(number): StructField(field.removeprefix("-"), flags, kind) for number, field, flags, kind in parsed
             }
         return self._fields[name]
 
@@ -155,7 +162,7 @@ class _ObjectDecoder:
         return parts.get("JSONSchemas") or parts.get("Property") or parts["Schema"]
 
 
-def _is_omitted(field: Field, value: Json) -> bool:
+def _is_omitted(field: StructField, value: Json) -> bool:
     """Return whether Go omits the field from JSON. ``omitempty`` never omits a struct."""
     if "z" in field.flags and value in (None, {}):
         return True

@@ -8,11 +8,11 @@ from typing import NamedTuple
 from crc32c import crc32c
 
 from orchestrator.etcd.keyspace import Keyspace
-from orchestrator.etcd.live import Consumer, offer, value_of
-from orchestrator.kubernetes.registry import Folders, ObjectKey, read_key
+from orchestrator.etcd.live import KeyConsumer, feed_live_keys, read_value
+from orchestrator.kubernetes.registry import KeyCounter, ObjectKey, read_key
 
 
-class Stored(NamedTuple):
+class StoredObject(NamedTuple):
     """A stored object: its parsed key, its value, the revision that wrote it, and its raw key."""
 
     key: ObjectKey
@@ -21,7 +21,7 @@ class Stored(NamedTuple):
     etcd_key: bytes = b""
 
 
-class Query(NamedTuple):
+class ObjectQuery(NamedTuple):
     """A selection of objects. An empty field matches everything."""
 
     resource: str = ""
@@ -33,23 +33,23 @@ class Query(NamedTuple):
         return all(wanted in ("", actual) for wanted, actual in zip(self, key, strict=True))
 
 
-class Store:
+class ObjectStore:
     """The objects of a snapshot. The keys are indexed once, and values are read on demand."""
 
     def __init__(self, keys: Keyspace) -> None:
         """Index the keys. Raises ``CorruptError``."""
         self._keys = keys
-        directories = Folders()
+        directories = KeyCounter()
         self.read(directories)
         self.prefix = directories.prefix()
-        self._directories = directories.places(self.prefix)
+        self._directories = directories.directories(self.prefix)
         self.counts: Mapping[tuple[str, str], int] = directories.objects(self.prefix)
 
-    def read(self, consumer: Consumer) -> None:
+    def read(self, consumer: KeyConsumer) -> None:
         """Pass every live key to the consumer. Raises ``CorruptError``."""
-        offer(self._keys, consumer)
+        feed_live_keys(self._keys, consumer)
 
-    def find(self, *queries: Query) -> Iterator[Stored]:
+    def find(self, *queries: ObjectQuery) -> Iterator[StoredObject]:
         """Yield the objects that match any query, in the order of their revisions. Raises ``CorruptError``."""
         names = {
             directory: {query.name.encode() for query in queries if query._replace(name="").matches(key)}
@@ -58,7 +58,7 @@ class Store:
         collector = _ValueCollector(names)
         self.read(collector)
         for user_key, value, revision in collector.matches:
-            yield Stored(read_key(self.prefix, user_key), value, revision, user_key)
+            yield StoredObject(read_key(self.prefix, user_key), value, revision, user_key)
 
 
 def checksum(value: bytes) -> int:
@@ -77,4 +77,4 @@ class _ValueCollector:
         directory, _, name = user_key.rpartition(b"/")
         names = self._names[directory]
         if b"" in names or name in names:
-            self.matches.append((user_key, value_of(pair), revision))
+            self.matches.append((user_key, read_value(pair), revision))

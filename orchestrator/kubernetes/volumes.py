@@ -5,7 +5,7 @@ PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReferen
 """
 
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.fields import METADATA, NAME, SPEC, Field, Part, open_object, part, text
+from orchestrator.kubernetes.fields import METADATA, NAME, SPEC, Field, Message, get_message, get_text, open_object
 
 _NAMESPACE = Field(3, "namespace")  # of ObjectMeta
 _SOURCE, _CLAIM_REF, _CLASS = Field(2, ""), Field(4, "claimRef"), Field(6, "storageClassName")
@@ -58,15 +58,15 @@ class VolumeClaim(Frozen):
 def read_volume(value: bytes) -> Volume:
     """Read a PersistentVolume. Raises ``ObjectError``."""
     volume = open_object(value)
-    spec = part(volume, SPEC)
-    driver, handle = _source(part(spec, _SOURCE))
-    claim = part(spec, _CLAIM_REF)
+    spec = get_message(volume, SPEC)
+    driver, handle = _source(get_message(spec, _SOURCE))
+    claim = get_message(spec, _CLAIM_REF)
     return Volume(
-        name=text(volume, METADATA, NAME),
-        storage_class=text(spec, _CLASS),
+        name=get_text(volume, METADATA, NAME),
+        storage_class=get_text(spec, _CLASS),
         driver=driver,
         handle=handle,
-        claim=f"{text(claim, _REF_NAMESPACE)}/{text(claim, _REF_NAME)}" if claim else "",
+        claim=f"{get_text(claim, _REF_NAMESPACE)}/{get_text(claim, _REF_NAME)}" if claim else "",
     )
 
 
@@ -74,18 +74,18 @@ def read_claim(value: bytes) -> VolumeClaim:
     """Read a PersistentVolumeClaim. Raises ``ObjectError``."""
     claim = open_object(value)
     return VolumeClaim(
-        namespace=text(claim, METADATA, _NAMESPACE),
-        name=text(claim, METADATA, NAME),
-        storage_class=text(claim, SPEC, _CLAIMED_CLASS),
-        volume=text(claim, SPEC, _VOLUME_NAME),
+        namespace=get_text(claim, METADATA, _NAMESPACE),
+        name=get_text(claim, METADATA, NAME),
+        storage_class=get_text(claim, SPEC, _CLAIMED_CLASS),
+        volume=get_text(claim, SPEC, _VOLUME_NAME),
     )
 
 
-def _source(source: Part) -> tuple[str, str]:
+def _source(source: Message) -> tuple[str, str]:
     """Return driver and handle."""
-    if csi := part(source, _CSI):
-        return text(csi, _CSI_DRIVER), text(csi, _CSI_HANDLE)
+    if csi := get_message(source, _CSI):
+        return get_text(csi, _CSI_DRIVER), get_text(csi, _CSI_HANDLE)
     for kind, names in _IN_TREE:
-        if below := part(source, kind):
-            return kind.name, ":".join(text(below, name) for name in names)
+        if below := get_message(source, kind):
+            return kind.name, ":".join(get_text(below, name) for name in names)
     return "unknown", ""

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.report.pages import HTML, page
+from orchestrator.core.report.pages import HTML_TEMPLATE, render_report
 from tests.support import builders
 from tests.support.browser import chromium
 from tests.unit.core.report.sample_report import report_of
@@ -22,7 +22,7 @@ FRAME = """<!doctype html><title>not loaded</title>
 
 
 def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:
-    text = page(read_templates(), HTML, report_of(builders.plan()))
+    text = render_report(read_templates(), HTML_TEMPLATE, report_of(builders.plan()))
     frame = tmp_path / "frame.html"
     frame.write_text(FRAME.format(width=NARROW, page=html.escape(text)), encoding="utf-8")
     ended = chromium(frame, "--dump-dom")
@@ -35,7 +35,7 @@ def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:
 
 def test_report_is_printed_on_a_few_pages(tmp_path: Path) -> None:
     report = tmp_path / "report.html"
-    report.write_text(page(read_templates(), HTML, report_of(builders.plan())), encoding="utf-8")
+    report.write_text(render_report(read_templates(), HTML_TEMPLATE, report_of(builders.plan())), encoding="utf-8")
     chromium(report, f"--print-to-pdf={tmp_path / 'report.pdf'}")
     pages = re.findall(rb"/Type /Page\b", (tmp_path / "report.pdf").read_bytes())
     assert 1 <= len(pages) <= 4

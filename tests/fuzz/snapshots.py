@@ -16,7 +16,7 @@ import atheris
 
 with atheris.instrument_imports(include=["orchestrator.etcd"]):
     from orchestrator.etcd.bbolt import CorruptError
-    from orchestrator.etcd.details import bumped, read_details
+    from orchestrator.etcd.details import predict_bump, read_stats
     from orchestrator.etcd.keyindex import KeyIndex
     from orchestrator.etcd.snapshot import SnapshotError, read_snapshot
     from orchestrator.etcd.verify import verify
@@ -33,8 +33,8 @@ def fuzz_one(data: bytes) -> None:
     try:
         reader = ContentsReader()
         snapshot = read_snapshot(buffer, reader, KeyIndex(), allow_unhashed=True)
-        read_details(snapshot.database, snapshot.keys)
-        bumped(snapshot.keys, 1000)
+        read_stats(snapshot.database, snapshot.keys)
+        predict_bump(snapshot.keys, 1000)
         reader.result()
     except (SnapshotError, CorruptError):
         if verdict.is_whole:

@@ -65,7 +65,10 @@ def test_wheel_contains_templates_and_inventories(wheel: Path) -> None:
 
 
 def test_installed_package_is_used_instead_of_checkout(python: Path, tmp_path: Path) -> None:
-    code = "import orchestrator; from orchestrator.adapters import templates; print(templates.folder('templates'))"
+    code = (
+        "import orchestrator; from orchestrator.adapters import templates; "
+        "print(templates.bundled_directory('templates'))"
+    )
     directory = Path(run(python, "-c", code, cwd=tmp_path).strip())
     assert python.parents[1] in directory.parents
     assert not directory.is_relative_to(ROOT)
@@ -73,12 +76,12 @@ def test_installed_package_is_used_instead_of_checkout(python: Path, tmp_path: P
 
 def test_templates_and_inventories_are_read_from_the_package(python: Path, tmp_path: Path) -> None:
     code = (
-        "import json; from orchestrator.adapters.templates import folder, read_templates;"
+        "import json; from orchestrator.adapters.templates import bundled_directory, read_templates;"
         "from orchestrator.adapters.config.inventory_file import load_inventory;"
         "from orchestrator.adapters.objects.kubernetes_schema import read_schema; read_schema();"
         "from orchestrator.core.scripts import Scripts;"
         "print(json.dumps([dict(Scripts(read_templates())),"
-        " [load_inventory(path).cluster for path in sorted(folder('inventories').glob('kublr*.yml'))]]))"
+        " [load_inventory(path).cluster for path in sorted(bundled_directory('inventories').glob('kublr*.yml'))]]))"
     )
     scripts, clusters = json.loads(run(python, "-c", code, cwd=tmp_path))
     assert set(scripts) == {

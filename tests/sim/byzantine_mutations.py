@@ -13,9 +13,9 @@ from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.outcome import Output, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Plan, Probe
 from orchestrator.core.proof import restored
-from orchestrator.core.proof.judges import judge
-from orchestrator.core.runs.markers import Records, number
-from orchestrator.core.runs.phases import open_phase
+from orchestrator.core.proof.judges import judge_probe
+from orchestrator.core.runs.markers import RecordsByHost, attempt_number
+from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.engine import coordinator
 from orchestrator.engine import probes as engine_probes
 from orchestrator.errors import LockedError
@@ -134,7 +134,7 @@ def trust_one_undone_marker(patch: Patch) -> None:
 
 
 def trust_one_attempt_number(patch: Patch) -> None:
-    newest = property(lambda state: max(state.attempts.values(), key=number, default=""))
+    newest = property(lambda state: max(state.attempts.values(), key=attempt_number, default=""))
     patch.setattr(RunState, "newest_name", newest)
 
 
@@ -143,8 +143,8 @@ def trust_one_hosts_markers(patch: Patch) -> None:
 
 
 def trust_one_master_about_workers(patch: Patch) -> None:
-    def furthest(plan: Plan, records: Records) -> int:
-        return open_phase(plan, [record for host_records in records.values() for record in host_records])
+    def furthest(plan: Plan, records: RecordsByHost) -> int:
+        return last_started_phase(plan, [record for host_records in records.values() for record in host_records])
 
     patch.setattr(coordinator, "next_phase", furthest)
 
@@ -153,9 +153,9 @@ def mutate_outputs(change: Callable[[list[Output]], list[Output]]) -> Callable[[
     """Return a mutation that alters the hosts' outputs for probes that are judged by exit status."""
 
     def mutated(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
-        return judge(probe, change(list(outputs)) if probe.judge is Judge.EXIT else outputs, hashed=hashed)
+        return judge_probe(probe, change(list(outputs)) if probe.judge is Judge.EXIT else outputs, hashed=hashed)
 
-    return lambda patch: patch.setattr(engine_probes, "judge", mutated)
+    return lambda patch: patch.setattr(engine_probes, "judge_probe", mutated)
 
 
 def pass_unreachable_hosts(outputs: list[Output]) -> list[Output]:

@@ -7,18 +7,18 @@ from dataclasses import replace
 from functools import cache
 
 from orchestrator.core.checks.bump import AUTO_REVISIONS
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.plan import Estimate, Plan, StrategyName
-from orchestrator.core.plans.manual import token_of
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.plans.summary import facts_of, restored_members
-from orchestrator.core.scripts import used_by
+from orchestrator.core.plans.manual import cluster_token
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.plans.summary import binding_facts, restored_members
+from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBLR
-from orchestrator.distros.pair import Pair
+from orchestrator.distros.pair import ComposedDistro
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.sim.history import OLD, MemberHistory, to_file
@@ -61,7 +61,7 @@ def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INV
     return world
 
 
-class SimDistro(Pair):
+class SimDistro(ComposedDistro):
     """Kublr for the simulation. A host reports only its claim, hold and attempts; other facts are as planned."""
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
@@ -72,11 +72,11 @@ class SimDistro(Pair):
             view, claim=reported.markers.claim, hold=reported.markers.hold, attempts=reported.markers.attempts
         )
 
-    def look_at_volume(self, host: Host, view: HostFacts) -> None:
+    def volume_query(self, host: Host, view: HostFacts) -> None:
         return None
 
 
-OBSERVED = SimDistro(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_units)
+OBSERVED = SimDistro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)
 
 
 def with_data_entries(view: HostFacts, host: SimHost) -> HostFacts:
@@ -100,7 +100,7 @@ def make_plan(
         name: builders.altered(
             builders.self_contained(view, *servers),
             config=replace(builders.etcd_of(view), aliases=resolved, checks_peers=members > 3),
-            tools=(Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),),
+            tools=(RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),),
             owner="0:0 700 ?",
         )
         for name, view in builders.masters(members, resolving=False, quorum=quorum).items()
@@ -108,12 +108,14 @@ def make_plan(
     }
     strategy: StrategyName = "manual" if manual else "aided"
     bump = expected_bump(SNAPSHOT) if manual else None
-    restore_strategy = strategy_of(strategy, snapshot_facts(), masters_of(inventory, views, run), KUBLR, run, bump=bump)
-    phases = Restore(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
+    restore_strategy = make_strategy(
+        strategy, snapshot_facts(), build_masters(inventory, views, run), KUBLR, run, bump=bump
+    )
+    phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
     return Plan(
         kind="restore",
         strategy=strategy,
-        token=token_of(run) if manual else "",
+        token=cluster_token(run) if manual else "",
         bump=bump,
         members=restored_members(inventory, views, strategy),
         run=run,
@@ -122,9 +124,9 @@ def make_plan(
         inventory=inventory,
         snapshot=snapshot_facts(),
         snapshot_path="/backups/etcd.db",
-        facts=facts_of(inventory, views),
+        facts=binding_facts(inventory, views),
         estimate=Estimate(upload_bytes=0, kept_bytes=0, outage_s=0, total_s=0),
-        files=used_by(phases, builders.scripts()),
+        files=scripts_used_by(phases, builders.scripts()),
         phases=phases,
     )
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any, cast
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.source import BytesSource, RemoteSource
-from orchestrator.app.restore.undo import Kind, fenced, plan_undo
-from orchestrator.app.runs.execute import coordinate
-from orchestrator.app.runs.history import find_run
-from orchestrator.app.runs.outage import add_what_is_down, down_in_run
+from orchestrator.adapters.push_source import BytesSource, RemoteSource
+from orchestrator.app.restore.undo import UndoKind, fence_and_replan, plan_undo
+from orchestrator.app.runs.execute import run_coordinator
+from orchestrator.app.runs.history import require_run
+from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.session.cluster import Cluster
@@ -22,12 +22,12 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push
-from orchestrator.core.plans.volumes import ANSWER_FLAG
-from orchestrator.core.report.outlook import Outlook, outlook
-from orchestrator.core.runs.result import Result
+from orchestrator.core.plans.volumes import VOLUMES_DONE_OPTION
+from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import to_int
 from orchestrator.engine.coordinator import Coordinator
-from orchestrator.engine.hooks import Hooks
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.errors import HaltedError, OrchestratorError, suggest_command
 from orchestrator.frozen import canonical_json
 from orchestrator.ports import Connections, PushSource
@@ -48,7 +48,7 @@ class LaptopSession:
     """
 
     link: LaptopLink
-    result: Result | None = None
+    result: RunResult | None = None
     error: OrchestratorError | None = None
     run: str = ""
     plan: Plan | None = None
@@ -73,10 +73,10 @@ async def resume(
 
 async def confirm_hook_if_asked(world: World, run: str, session: LaptopSession) -> frozenset[str]:
     """Return the flags for the next command. If the last error asks for it, the operator confirms the hook first."""
-    if session.error is None or f"resume with {ANSWER_FLAG} once" not in session.error.message:
+    if session.error is None or f"resume with {VOLUMES_DONE_OPTION} once" not in session.error.message:
         return frozenset()
     await world.checker.hooks.confirm_done(run)
-    return frozenset((ANSWER_FLAG,))
+    return frozenset((VOLUMES_DONE_OPTION,))
 
 
 def never_started(error: OrchestratorError) -> bool:
@@ -85,7 +85,7 @@ def never_started(error: OrchestratorError) -> bool:
 
 
 async def undo_run(
-    world: World, kind: Kind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
+    world: World, kind: UndoKind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
 ) -> LaptopSession:
     """Abort, roll back or finish a run from another laptop."""
     return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
@@ -96,18 +96,20 @@ async def take_over(world: World, plan: Plan, run: str) -> LaptopSession:
     return await _run_on_new_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
 
 
-async def status(world: World, run: str) -> Outlook:
+async def status(world: World, run: str) -> StatusSummary:
     """Return what `status` reports about a run."""
     cluster = _Laptop(world, LaptopLink(), frozenset()).cluster()
-    state = await find_run(cluster, run)
-    plan = await state.plan(cluster)
-    return outlook(plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan))
+    state = await require_run(cluster, run)
+    plan = await state.read_likely_plan(cluster)
+    return summarize_status(
+        plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan)
+    )
 
 
 async def _run_on_new_laptop(
     world: World,
     faults: Faults,
-    work: Callable[[_Laptop], Awaitable[Result]],
+    work: Callable[[_Laptop], Awaitable[RunResult]],
     answers: frozenset[str] = frozenset(),
 ) -> LaptopSession:
     laptop = _Laptop(world, LaptopLink(faults), answers)
@@ -133,12 +135,12 @@ class _Laptop:
         self.answers = answers
         self.remotes = {name: SimRemote(world, host, link) for name, host in world.hosts.items()}
 
-    async def command(self, work: Callable[[_Laptop], Awaitable[Result]]) -> Result:
+    async def command(self, work: Callable[[_Laptop], Awaitable[RunResult]]) -> RunResult:
         """Run a command as the CLI does, and check that its final output names the held masters."""
         try:
             result = await work(self)
         except OrchestratorError as error:
-            await add_what_is_down(self.cluster(), error)
+            await record_down_components(self.cluster(), error)
             self._check_reported_outage(error.down)
             raise
         self._check_reported_outage(result.down)
@@ -149,10 +151,10 @@ class _Laptop:
         if down is not None and self.world.byzantine is None and not self.link.faults:
             self.world.checker.check_final_output(down)
 
-    async def begin(self, plan: Plan) -> Result:
+    async def begin(self, plan: Plan) -> RunResult:
         return await self.run_attempt(plan, 1)
 
-    async def run_attempt(self, plan: Plan, attempt: int, stored: Plan | None = None) -> Result:
+    async def run_attempt(self, plan: Plan, attempt: int, stored: Plan | None = None) -> RunResult:
         """Run one attempt, as the product's ``run_plan`` does."""
         self.plan = plan
         self.link.allow_plan(plan)
@@ -167,36 +169,38 @@ class _Laptop:
             reporter=_SilentReporter(self.link),
             plan_source=BytesSource(canonical_json(stored or plan).encode()),
             open_source=self._open_source,
-            ask=self._confirm_pause,
-            hooks=Hooks(plan, name, self.remotes, VirtualClock(), self._run_local_hook, self.answers),
+            confirm_pause=self._confirm_pause,
+            hooks=HookRunner(plan, name, self.remotes, VirtualClock(), self._run_local_hook, self.answers),
             late=self.world.late,
         )
         try:
-            return await coordinate(self.cluster(), coordinator)
+            return await run_coordinator(self.cluster(), coordinator)
         finally:
             await self._stop_heartbeats(plan, name)
 
-    async def resume(self, run: str) -> Result:
+    async def resume(self, run: str) -> RunResult:
         """Resume a run as the product does: the hosts record what is done and which attempt is next."""
         loaded, plan = await prepare_resume(self.cluster(), run)
         self.world.checker.check_resumed_plan(loaded.plan)
         return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan)
 
-    async def take_over(self, plan: Plan, run: str) -> Result:
+    async def take_over(self, plan: Plan, run: str) -> RunResult:
         """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""
         cluster = self.cluster()
         predecessor, observation = await find_predecessor(cluster, run), await cluster.observe()
         await refuse_open_run(cluster, observation, run)
-        views = {name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.views.items()}
+        views = {
+            name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.facts_by_host.items()
+        }
         plan = take_over_from(predecessor, plan, cluster, views)
         self.run = plan.run
         self.world.checker.register_plan(plan)
         self.world.checker.register_undo(plan, run)
         return await self.run_attempt(plan, 1)
 
-    async def take_back(self, kind: Kind, run: str | None, overrides: frozenset[str]) -> Result:
+    async def take_back(self, kind: UndoKind, run: str | None, overrides: frozenset[str]) -> RunResult:
         """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
-        plan = await fenced(await plan_undo(self.cluster(), kind, run, overrides))
+        plan = await fence_and_replan(await plan_undo(self.cluster(), kind, run, overrides))
         self.run = plan.run
         self.world.checker.register_plan(plan)
         self.world.checker.register_undo(plan, plan.undoes)
@@ -207,7 +211,9 @@ class _Laptop:
             inventory=self.world.inventory.leave_out(self.world.lost),
             distro=OBSERVED,
             scripts=builders.scripts(),
-            opened=Connections({name: remote for name, remote in self.remotes.items() if name not in self.world.lost}),
+            connections=Connections(
+                {name: remote for name, remote in self.remotes.items() if name not in self.world.lost}
+            ),
             clock=cast(SystemClock, VirtualClock()),
             reporter=_SilentReporter(self.link),
             late=self.world.late,

@@ -15,27 +15,27 @@ import pytest
 from orchestrator.app.runs import history, resumable, takeover
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
 from orchestrator.core.model.outcome import (
     ActionOutcome,
     ActionRecord,
     ActionResult,
-    Answer,
     Command,
     Output,
+    ProbeAnswer,
     ProbeVerdict,
     SettleResult,
 )
 from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans import manual as plans_manual
-from orchestrator.core.proof.judges import judge, read_shown
-from orchestrator.core.runs.progress import Before, judge_past
+from orchestrator.core.proof.judges import judge_probe, read_restore_output
+from orchestrator.core.runs.progress import PriorResult, judge_past
 from orchestrator.engine import coordinator, steps
 from orchestrator.engine import probes as engine_probes
 from orchestrator.engine import stragglers as engine_late
 from orchestrator.engine.coordinator import Coordinator
-from orchestrator.engine.hooks import Hooks
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.stragglers import Stragglers
 from orchestrator.etcd.ids import ClusterIds, predict_ids
 from tests.sim import actions, host_scripts, probes, scenario
@@ -126,7 +126,9 @@ def laptop_sleeps_before_hook() -> Iterator[ScenarioResult]:
     hooked = builders.inventory(3, 1, volumes=POLICIES[HookPlace.LAPTOP])
     calls = run_scenario(inventory=hooked, max_laptops=1).calls
     hook_call = next(number for number, call in enumerate(calls) if call.verb == "hook")
-    start_calls = [number for number, call in enumerate(calls[:hook_call]) if call.name == f"volumes.hook{BEGUN}"]
+    start_calls = [
+        number for number, call in enumerate(calls[:hook_call]) if call.name == f"volumes.hook{BEGUN_SUFFIX}"
+    ]
     yield from (sleep_through(number, hooked, at=2, for_s=400)[1] for number in start_calls)
 
 
@@ -157,8 +159,8 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
 
     async def barrier(self: Coordinator, phase: Phase, barrier: Probe) -> None: ...
 
-    patch.setattr(Coordinator, "_steps", steps)
-    patch.setattr(Coordinator, "_barrier", barrier)
+    patch.setattr(Coordinator, "_run_steps", steps)
+    patch.setattr(Coordinator, "_wait_at_barrier", barrier)
 
 
 def treat_returned_claim_as_released(patch: Patch) -> None:
@@ -173,8 +175,8 @@ def resume_from_the_first_phase(patch: Patch) -> None:
 
 
 def treat_dead_action_as_done(patch: Patch) -> None:
-    def past(step: Step, records: Sequence[ActionRecord]) -> Before:
-        return Before.DONE if any(record.step == step.name for record in records) else Before.NEVER
+    def past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
+        return PriorResult.DONE if any(record.step == step.name for record in records) else PriorResult.NEVER
 
     patch.setattr(steps, "judge_past", past)
 
@@ -182,14 +184,14 @@ def treat_dead_action_as_done(patch: Patch) -> None:
 def prove_by_health_alone(patch: Patch) -> None:
     def healthy(probe: Probe, outputs: list[Output], *, hashed: bool = True) -> ProbeVerdict:
         if probe.judge not in (Judge.MEMBER, Judge.AGREE):
-            return judge(probe, outputs, hashed=hashed)
-        members = [read_shown(output) for output in outputs]
+            return judge_probe(probe, outputs, hashed=hashed)
+        members = [read_restore_output(output) for output in outputs]
         all_healthy = all(
             member.hashkv_now if probe.judge is Judge.MEMBER else '"true"' in member.health for member in members
         )
-        return ProbeVerdict(Answer.YES if all_healthy else Answer.NO)
+        return ProbeVerdict(ProbeAnswer.YES if all_healthy else ProbeAnswer.NO)
 
-    patch.setattr(engine_probes, "judge", healthy)
+    patch.setattr(engine_probes, "judge_probe", healthy)
 
 
 # --- mutations of the plan --------------------------------------------------------------------------------
@@ -361,48 +363,50 @@ def settle_without_waiting(patch: Patch) -> None:
 
 
 def treat_interrupted_hook_as_failed(patch: Patch) -> None:
-    def judge(step: Step, records: Sequence[ActionRecord]) -> Before:
+    def judge(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
         past = judge_past(step, records)
-        return Before.FAILED if past is Before.DIED and isinstance(step.act, Hook | LocalHook) else past
+        return PriorResult.FAILED if past is PriorResult.DIED and isinstance(step.act, Hook | LocalHook) else past
 
     patch.setattr(steps, "judge_past", judge)
 
 
 def skip_hook_start_marker(patch: Patch) -> None:
-    patch.setattr(Hooks, "_tell", record_only_hook_end(Hooks._tell))
+    patch.setattr(HookRunner, "_write_marker", record_only_hook_end(HookRunner._write_marker))
 
 
 def record_only_hook_end(
     real_record: Callable[..., Awaitable[ActionOutcome]],
 ) -> Callable[..., Awaitable[ActionOutcome]]:
-    async def record(self: Hooks, step: Step, name: str, code: int) -> ActionOutcome:
+    async def record(self: HookRunner, step: Step, name: str, code: int) -> ActionOutcome:
         return (
-            ActionOutcome(ActionResult.DONE, 0) if name.endswith(BEGUN) else await real_record(self, step, name, code)
+            ActionOutcome(ActionResult.DONE, 0)
+            if name.endswith(BEGUN_SUFFIX)
+            else await real_record(self, step, name, code)
         )
 
     return record
 
 
 def record_hook_on_first_master_only(patch: Patch) -> None:
-    async def record(self: Hooks, step: Step, name: str, code: int) -> ActionOutcome:
+    async def record(self: HookRunner, step: Step, name: str, code: int) -> ActionOutcome:
         command = Command(("true",) if code == 0 else ("sh", "-c", f"exit {code}"))
         return await self.remotes[step.host].run_action(name, self.attempt, command)
 
-    patch.setattr(Hooks, "_tell", record)
+    patch.setattr(HookRunner, "_write_marker", record)
 
 
 def start_hooks_without_claim_check(patch: Patch) -> None:
-    async def always_ours(self: Hooks) -> ActionOutcome:
+    async def always_ours(self: HookRunner) -> ActionOutcome:
         return ActionOutcome(ActionResult.DONE, 0)
 
-    patch.setattr(Hooks, "_is_ours", always_ours)
+    patch.setattr(HookRunner, "_check_still_newest", always_ours)
 
 
 def skip_hooks(patch: Patch) -> None:
-    async def run(self: Hooks, step: Step, hook: LocalHook) -> ActionOutcome:
+    async def run(self: HookRunner, step: Step, hook: LocalHook) -> ActionOutcome:
         return await self.confirm(step)
 
-    patch.setattr(Hooks, "run", run)
+    patch.setattr(HookRunner, "run", run)
 
 
 # --- mutations about permanently lost masters -------------------------------------------------------------
@@ -422,10 +426,10 @@ def use_the_old_cluster_id(patch: Patch) -> None:
 def list_the_lost_members(patch: Patch) -> None:
     """Restore a cluster of every member that the manifests list."""
 
-    def listed(self: plans_manual.Manual) -> dict[str, str]:
+    def listed(self: plans_manual.ManualStrategy) -> dict[str, str]:
         return {name: url for master in self.masters for name, url in master.etcd.initial_cluster.items()}
 
-    patch.setattr(plans_manual.Manual, "initial_cluster", property(listed))
+    patch.setattr(plans_manual.ManualStrategy, "initial_cluster", property(listed))
     patch.setattr(scenario, "make_plan", make_plan.__wrapped__)
 
 
@@ -470,7 +474,7 @@ def forgery_after_crash(name: str, forgery: Forgery) -> Scenarios:
 
 def allow_late_master_in_any_phase(patch: Patch) -> None:
     """Continue without an unreachable master, although its old API server may be alive and uses all members."""
-    patch.setattr(Stragglers, "_applies", lambda late, phase: True)
+    patch.setattr(Stragglers, "_allows_skipping", lambda late, phase: True)
 
 
 def allow_late_master_without_hold(patch: Patch) -> None:
@@ -482,7 +486,7 @@ def skip_missed_phases(patch: Patch) -> None:
 
 
 def complete_without_late_master(patch: Patch) -> None:
-    patch.setattr(Stragglers, "refuse_end", lambda late: None)
+    patch.setattr(Stragglers, "require_none_late", lambda late: None)
 
 
 def late_at(step_name: str, masters: int = 3) -> Scenarios:

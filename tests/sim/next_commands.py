@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import cast
 
-from orchestrator.app.restore.undo import Kind
+from orchestrator.app.restore.undo import UndoKind
 from orchestrator.core.report.result import next_command
 from orchestrator.errors import NextStep, suggest_command
 from tests.sim.clock import run_in_virtual_time
@@ -56,10 +56,10 @@ async def _next_step(world: World, session: LaptopSession) -> NextStep | None:
         return suggest_command("plan")
     if step and step.words[0] == "status":
         outlook = await status(world, step.words[1])
-        if "--watch" in outlook.ways[0].command.words:  # the operator watches until the holder's steps have ended
+        if "--watch" in outlook.choices[0].command.words:  # the operator watches until the holder's steps have ended
             await asyncio.sleep(20 * TAKEOVER_AFTER_S)
             outlook = await status(world, step.words[1])
-        return outlook.ways[0].command if outlook.is_open or outlook.sentence.startswith("UNDONE") else None
+        return outlook.choices[0].command if outlook.is_open or outlook.sentence.startswith("UNDONE") else None
     return step
 
 
@@ -70,7 +70,7 @@ async def _run_command(world: World, step: NextStep, number: int) -> LaptopSessi
     if command == "resume":
         return await resume(world, words[0])
     if command in ("abort", "rollback", "unlock"):
-        return await undo_run(world, cast(Kind, command), words[0])
+        return await undo_run(world, cast(UndoKind, command), words[0])
     assert command in ("plan", "restore"), step
     plan = make_plan(world.inventory, f"{RUN}{number}", manual="manual" in words, serves=bool(world.quorum()))
     taken_over = _option_values("--take-over", words)
@@ -96,7 +96,9 @@ def initial_restore(faults: Faults | None = None, *, disaster: bool = False) -> 
     return begin
 
 
-def initial_undo(kind: Kind, first: InitialCommands, faults: Faults | None = None, *overrides: str) -> InitialCommands:
+def initial_undo(
+    kind: UndoKind, first: InitialCommands, faults: Faults | None = None, *overrides: str
+) -> InitialCommands:
     """Return an undo with these faults, which runs after the commands of ``first``."""
 
     async def begin(world: World) -> LaptopSession:

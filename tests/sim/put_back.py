@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 
-from orchestrator.core.backups.catalog import FileFacts
+from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.model.plan import Estimate, Plan
-from orchestrator.core.plans.put_back import Change, PutBack
-from orchestrator.core.plans.summary import facts_of
-from orchestrator.core.scripts import used_by
+from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner
+from orchestrator.core.plans.summary import binding_facts
+from orchestrator.core.scripts import scripts_used_by
 from tests.sim.actions import ScriptCall
 from tests.sim.cluster import INVENTORY, LAPTOP, RUN, SNAPSHOT_FILE
 from tests.sim.host import SimHost
@@ -28,18 +28,18 @@ def archive_content(path: str) -> str:
 
 def make_put_back_plan() -> Plan:
     """Build the plan that writes these files on two of three masters, with the product's planner."""
-    sent = FileFacts(size_bytes=len(SNAPSHOT_FILE), sha256=hashlib.sha256(SNAPSHOT_FILE).hexdigest())
-    changes = dict.fromkeys(("master-1", "master-3"), Change(sent, PATHS, ("kublr.service",)))
-    phases = PutBack(INVENTORY, changes, RUN, LAPTOP).phases()
+    sent = FileFingerprint(size_bytes=len(SNAPSHOT_FILE), sha256=hashlib.sha256(SNAPSHOT_FILE).hexdigest())
+    changes = dict.fromkeys(("master-1", "master-3"), HostFileSet(sent, PATHS, ("kublr.service",)))
+    phases = PutBackPlanner(INVENTORY, changes, RUN, LAPTOP).phases()
     return Plan(
         kind="put-back",
         run=RUN,
         made_at_utc=builders.MADE_AT_UTC,
         tool_version="0.1.0",
         inventory=INVENTORY,
-        facts=facts_of(INVENTORY, builders.masters(quorum=True)),
+        facts=binding_facts(INVENTORY, builders.masters(quorum=True)),
         estimate=Estimate(upload_bytes=0, kept_bytes=0, outage_s=0, total_s=1),
-        files=used_by(phases, builders.scripts()),
+        files=scripts_used_by(phases, builders.scripts()),
         phases=phases,
     )
 

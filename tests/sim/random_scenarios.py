@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from random import Random
 
-from orchestrator.app.restore.undo import Kind
+from orchestrator.app.restore.undo import UndoKind
 from orchestrator.core.inventory.declared import HookPlace, LateMaster, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from tests.sim.byzantine_responses import ByzantineHost, FalseResponse
@@ -22,7 +22,7 @@ OUTAGE_CALLS = (40, 110)
 MASTER_COUNTS = (3, 3, 3, 3, 5, 7)
 LOST_SHARE = 0.3
 """Share of manual restores that permanently lose some masters. One lost master may restart on its old disk."""
-UNDO_KINDS: tuple[Kind | None, ...] = (None, None, None, "abort", "abort", "rollback", "finish")
+UNDO_KINDS: tuple[UndoKind | None, ...] = (None, None, None, "abort", "abort", "rollback", "finish")
 """How a run ends. None: it is resumed until done. Otherwise another laptop aborts, rolls back or finishes it."""
 HOOK_SHARE = 0.3
 """Share of scenarios that have a hook for persistent volumes."""
@@ -43,7 +43,7 @@ class ScenarioSpec:
     vendor: VendorBehaviour
     inventory: Inventory
     wait_s: float
-    undo_kind: Kind | None = None
+    undo_kind: UndoKind | None = None
     byzantine: ByzantineHost | None = None
     lost: tuple[str, ...] = ()
     returns_s: float | None = None

@@ -41,7 +41,9 @@ class StoppedServicesDistro(SimDistro):
 
 @pytest.fixture(autouse=True)
 def _services_are_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
-    stopped = StoppedServicesDistro(OBSERVED.etcd, OBSERVED.control, OBSERVED.new_master, OBSERVED.default_units)
+    stopped = StoppedServicesDistro(
+        OBSERVED.etcd, OBSERVED.control, OBSERVED.new_master_instructions, OBSERVED.default_units
+    )
     monkeypatch.setattr(laptop, "OBSERVED", stopped)
 
 

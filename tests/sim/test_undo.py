@@ -8,7 +8,7 @@ from functools import cache
 
 import pytest
 
-from orchestrator.app.restore.undo import Kind
+from orchestrator.app.restore.undo import UndoKind
 from tests.sim.clock import run_in_virtual_time
 from tests.sim.cluster import INVENTORY, RUN, make_plan, make_world
 from tests.sim.conftest import Sampler
@@ -18,7 +18,7 @@ from tests.sim.random_scenarios import run_seed
 from tests.sim.scenario import TAKEOVER_AFTER_S, ScenarioResult, run_scenario
 from tests.sim.undo_scenario import check_final_undo_state, run_undo_scenario
 
-UNDO_CASES: tuple[tuple[Kind, str], ...] = (
+UNDO_CASES: tuple[tuple[UndoKind, str], ...] = (
     ("abort", "stop.unit.kublr"),
     ("abort", "keep.copy"),
     ("abort", "commit.schedule"),
@@ -47,7 +47,7 @@ def crash_at(what: str) -> Faults:
 
 
 @cache
-def undo_calls(kind: Kind, what: str) -> list[CallRecord]:
+def undo_calls(kind: UndoKind, what: str) -> list[CallRecord]:
     """Return the calls of an undo without faults."""
     scenario = run_undo_scenario(kind, crash_at(what))
     assert scenario.violations == []
@@ -57,7 +57,7 @@ def undo_calls(kind: Kind, what: str) -> list[CallRecord]:
 
 @pytest.mark.parametrize(("kind", "what"), UNDO_CASES)
 @pytest.mark.parametrize("fault", CRASH_FAULTS, ids=lambda fault: str(fault.kind))
-def test_undo_survives_laptop_crash_in_any_action(kind: Kind, what: str, fault: Fault, sample: Sampler) -> None:
+def test_undo_survives_laptop_crash_in_any_action(kind: UndoKind, what: str, fault: Fault, sample: Sampler) -> None:
     changing = [number for number, call in enumerate(undo_calls(kind, what)) if call.verb not in ("look", "read")]
     for number in sample(changing, 3, CRASH_FAULTS.index(fault)):
         assert_undone(kind, what, number, fault)
@@ -65,12 +65,12 @@ def test_undo_survives_laptop_crash_in_any_action(kind: Kind, what: str, fault: 
 
 @pytest.mark.parametrize(("kind", "what"), UNDO_CASES)
 @pytest.mark.parametrize("fault", HOST_FAULTS, ids=lambda fault: str(fault.kind))
-def test_undo_survives_any_fault_of_a_host(kind: Kind, what: str, fault: Fault, sample: Sampler) -> None:
+def test_undo_survives_any_fault_of_a_host(kind: UndoKind, what: str, fault: Fault, sample: Sampler) -> None:
     for number in sample(range(len(undo_calls(kind, what))), 8, HOST_FAULTS.index(fault)):
         assert_undone(kind, what, number, fault)
 
 
-def assert_undone(kind: Kind, what: str, number: int, fault: Fault) -> None:
+def assert_undone(kind: UndoKind, what: str, number: int, fault: Fault) -> None:
     scenario = run_undo_scenario(kind, crash_at(what), {number: fault})
     assert (scenario.operation, scenario.violations) == (kind, []), undo_calls(kind, what)[number]
 

@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Callable, Iterator
 
 from orchestrator.app.restore import undo as undoing
-from orchestrator.app.restore.undo import Kind, Undoing
+from orchestrator.app.restore.undo import PlannedUndo, UndoKind
 from orchestrator.app.runs import execute
 from orchestrator.core.model.plan import Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.undo.target import Undone
-from orchestrator.core.runs.progress import failure_of
+from orchestrator.core.plans.undo.target import UndoTarget
+from orchestrator.core.runs.progress import step_failure_error
 from orchestrator.engine import coordinator
 from orchestrator.engine.coordinator import Coordinator
 from tests.sim import host_scripts, undo_actions
@@ -53,7 +53,7 @@ def crash_restore_at(step_name: str, fault: Fault = DONE) -> Faults:
     return {next(number for number, call in enumerate(calls) if call.name == step_name): fault}
 
 
-def undone_at(kind: Kind, step_name: str, fault: Fault = DONE) -> Scenarios:
+def undone_at(kind: UndoKind, step_name: str, fault: Fault = DONE) -> Scenarios:
     """Return one scenario, in which the laptop crashes in the given step of the restore and nothing else fails."""
     return lambda: iter([run_undo_scenario(kind, crash_restore_at(step_name, fault), max_laptops=2)])
 
@@ -68,7 +68,7 @@ def finished_with_one_down() -> Iterator[ScenarioResult]:
     yield run_undo_scenario("finish", {}, between=stop, max_laptops=1)
 
 
-def fault_in_each_undo_call(kind: Kind, *step_names: str, fault: Fault) -> Scenarios:
+def fault_in_each_undo_call(kind: UndoKind, *step_names: str, fault: Fault) -> Scenarios:
     """Return one scenario per call of the undo to any of these steps, with the fault in that call.
 
     The restore completes before the undo starts.
@@ -126,11 +126,11 @@ def one_master_claimed_by_other_run() -> Iterator[ScenarioResult]:
 # --- mutations --------------------------------------------------------------------------------------------
 
 
-def mutate_undo_plan(kind: Kind, change: Callable[[Phases], None]) -> Callable[[Patch], None]:
+def mutate_undo_plan(kind: UndoKind, change: Callable[[Phases], None]) -> Callable[[Patch], None]:
     """Return a mutation of the planner for this kind of undo."""
     plan = undoing._PLANNERS[kind]
 
-    def changed(undone: Undone) -> tuple[Phase, ...]:
+    def changed(undone: UndoTarget) -> tuple[Phase, ...]:
         phases = {phase.name: phase for phase in plan(undone)}
         change(phases)
         return tuple(phases.values())
@@ -166,7 +166,7 @@ def finish_unproven(phases: Phases) -> None:
 
 
 def skip_fencing(patch: Patch) -> None:
-    async def fence(undoing: Undoing) -> None: ...
+    async def fence(undoing: PlannedUndo) -> None: ...
 
     async def in_claim(host: SimHost, call: ScriptCall, undone: str) -> None: ...
 
@@ -218,29 +218,29 @@ def leak_lock_to_service(phases: Phases) -> None:
 
 
 def claim_a_majority(patch: Patch) -> None:
-    steps, barrier = Coordinator._steps, Coordinator._barrier
+    steps, barrier = Coordinator._run_steps, Coordinator._wait_at_barrier
 
     async def majority_steps(self: Coordinator, phase: Phase) -> None:
         if phase.name is not PhaseName.CLAIM:
             return await steps(self, phase)
         results = [result for step in phase.steps for result in await self._runner.run(step, phase=phase)]
         if sum(result.ok for result in results) <= len(results) // 2:
-            raise failure_of(phase.name, [result for result in results if not result.ok], self.plan.run)
+            raise step_failure_error(phase.name, [result for result in results if not result.ok], self.plan.run)
         return None
 
     async def skip_claim_barrier(self: Coordinator, phase: Phase, probe: Probe) -> None:
         if phase.name is not PhaseName.CLAIM:
             await barrier(self, phase, probe)
 
-    patch.setattr(Coordinator, "_steps", majority_steps)
-    patch.setattr(Coordinator, "_barrier", skip_claim_barrier)
+    patch.setattr(Coordinator, "_run_steps", majority_steps)
+    patch.setattr(Coordinator, "_wait_at_barrier", skip_claim_barrier)
 
 
 HANGS = Fault(FaultKind.HANGS, for_s=30)
 
 
 def hide_held_masters(patch: Patch) -> None:
-    patch.setattr(execute, "still_down", lambda *_: {})
+    patch.setattr(execute, "still_down_probe", lambda *_: {})
 
 
 def always_resume(patch: Patch) -> None:

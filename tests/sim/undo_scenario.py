@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from orchestrator.app.restore.undo import Kind
+from orchestrator.app.restore.undo import UndoKind
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.errors import OrchestratorError
@@ -35,8 +35,8 @@ class _Operator:
     """An operator who undoes the run and follows the advice in errors. ``chosen`` is the undo that finally runs."""
 
     world: World
-    wants: Kind
-    chosen: Kind | None = None
+    wants: UndoKind
+    chosen: UndoKind | None = None
     undo: str = ""
     last: LaptopSession | None = None
 
@@ -71,7 +71,7 @@ class _Operator:
 
 
 def run_undo_scenario(
-    wants: Kind,
+    wants: UndoKind,
     restore_faults: Faults,
     *faults: Faults,
     wait_s: float = TAKEOVER_AFTER_S,
@@ -112,7 +112,7 @@ def run_undo_scenario(
     return run_in_virtual_time(main())
 
 
-async def check_final_undo_state(world: World, scenario: ScenarioResult, undo_kind: Kind | None) -> None:
+async def check_final_undo_state(world: World, scenario: ScenarioResult, undo_kind: UndoKind | None) -> None:
     """Check the cluster after all late actions have finished, and again after a power cut."""
     scenario.commands, scenario.operation = world.checker.commands, undo_kind or "nothing"
     if undo_kind and not scenario.is_done:
@@ -130,7 +130,7 @@ async def check_final_undo_state(world: World, scenario: ScenarioResult, undo_ki
     scenario.violations = [*world.checker.violations, *violations]
 
 
-def _check_masters(world: World, undo_kind: Kind | None) -> list[str]:
+def _check_masters(world: World, undo_kind: UndoKind | None) -> list[str]:
     if undo_kind == "finish":
         return check_restored(world)
     violations = []
@@ -146,7 +146,7 @@ def _check_masters(world: World, undo_kind: Kind | None) -> list[str]:
     return violations
 
 
-def _check_hooks_undone(world: World, undo_kind: Kind | None) -> list[str]:
+def _check_hooks_undone(world: World, undo_kind: UndoKind | None) -> list[str]:
     """Return a violation for each location where a hook ran and its undo did not succeed."""
     ledger = world.checker.hooks
     if not isinstance(ledger.policy, VolumesHook) or not ledger.policy.undo or undo_kind not in ("abort", "rollback"):
@@ -162,7 +162,7 @@ def _check_hooks_undone(world: World, undo_kind: Kind | None) -> list[str]:
     ]
 
 
-def _check_leftovers(host: SimHost, undo_kind: Kind | None) -> list[str]:
+def _check_leftovers(host: SimHost, undo_kind: UndoKind | None) -> list[str]:
     """Return a violation for each file that an undo has left and that the operator does not need."""
     if undo_kind != "finish":
         paths = [f"{STATE}/{RUN}/snapshot.db"] if undo_kind == "abort" else []

@@ -11,20 +11,26 @@ from dataclasses import fields, replace
 from functools import cache
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.locations import OnHost
-from orchestrator.core.checks import Method, check_all
+from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.checks import RestoreMethod, check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
-from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.trust import StartNeeds
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.plan import Plan, StrategyName
-from orchestrator.core.plans.manual import token_of
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.plans.summary import estimate, facts_of, lost, never_start, restored_members
-from orchestrator.core.scripts import Scripts, used_by
+from orchestrator.core.plans.manual import cluster_token
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.plans.summary import (
+    binding_facts,
+    describe_data_loss,
+    estimate_restore,
+    left_out_warnings,
+    restored_members,
+)
+from orchestrator.core.scripts import Scripts, scripts_used_by
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
@@ -66,7 +72,7 @@ def _host(role: Role, name: str, last_byte: int) -> Host:
     return Host(name=name, role=role, address=f"10.20.0.{last_byte}", node=name, units=KUBLR_UNITS)
 
 
-PODS = tuple(StaticPod(f"/etc/kubernetes/manifests/{part}.yaml", part) for part in Part)
+PODS = tuple(StaticPod(f"/etc/kubernetes/manifests/{part}.yaml", part) for part in ControlPlaneComponent)
 """The static pods of a master, in files with kubeadm's names."""
 
 
@@ -121,7 +127,7 @@ def self_contained(view: HostFacts, *etcd_servers: str, api_server: str = "https
     path = "/etc/kubernetes/controllers.conf"
     pods = tuple(replace(pod, flags=(("kubeconfig", path),)) for pod in view.pods)
     servers = etcd_servers or ("https://127.0.0.1:2379",)
-    return altered(view, etcd_servers=servers, pods=pods, needs=StartNeeds(servers=((path, api_server),)))
+    return altered(view, etcd_servers=servers, pods=pods, needs=StartRequirements(servers=((path, api_server),)))
 
 
 def altered(view: HostFacts, **changes: object) -> HostFacts:
@@ -203,7 +209,7 @@ def plan(
     *,
     overrides: frozenset[str] = frozenset(),
     strategy: StrategyName = "aided",
-    origin: OnHost | None = None,
+    origin: HostLocation | None = None,
     bump: Bump | None = None,
 ) -> Plan:
     """Plan a restore of the cluster with the product's planner and checks."""
@@ -211,15 +217,15 @@ def plan(
     views = views or masters(len(cluster.masters))
     snapshot = snapshot or snapshot_facts(len(cluster.masters))
     distro = KUBLR
-    restore_strategy = strategy_of(
-        strategy, snapshot, masters_of(cluster, views, RUN), distro, RUN, origin=origin, bump=bump
+    restore_strategy = make_strategy(
+        strategy, snapshot, build_masters(cluster, views, RUN), distro, RUN, origin=origin, bump=bump
     )
-    phases = Restore(cluster, views, distro, restore_strategy, RUN, LAPTOP).phases()
+    phases = RestorePlanner(cluster, views, distro, restore_strategy, RUN, LAPTOP).phases()
     members = restored_members(cluster, views, strategy)
     return Plan(
         kind="restore",
         strategy=strategy,
-        token=token_of(RUN) if strategy == "manual" else "",
+        token=cluster_token(RUN) if strategy == "manual" else "",
         bump=bump,
         members=members,
         run=RUN,
@@ -228,12 +234,12 @@ def plan(
         inventory=cluster,
         snapshot=snapshot,
         snapshot_path=str(origin or "/backups/prod-1/etcd-20261121t2300z.db"),
-        facts=facts_of(cluster, views),
+        facts=binding_facts(cluster, views),
         overrides=tuple(sorted(overrides)),
         host_keys={host.name: f"SHA256:{host.name}" for host in cluster.hosts},
-        findings=check_all(cluster, snapshot, views, overrides, Method(strategy)),
-        lost=(*lost(snapshot, views), *never_start(cluster, strategy, members)),
-        estimate=estimate(cluster, snapshot, views, strategy, origin=origin),
-        files=used_by(phases, scripts()),
+        findings=check_all(cluster, snapshot, views, overrides, RestoreMethod(strategy)),
+        lost=(*describe_data_loss(snapshot, views), *left_out_warnings(cluster, strategy, members)),
+        estimate=estimate_restore(cluster, snapshot, views, strategy, origin=origin),
+        files=scripts_used_by(phases, scripts()),
         phases=phases,
     )

@@ -7,7 +7,12 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from orchestrator.core.backups.catalog import FileFacts, ScheduledFacts, facts_text, name_of
+from orchestrator.core.backups.catalog import (
+    FileFingerprint,
+    ScheduledBackupMetadata,
+    format_metadata,
+    make_backup_name,
+)
 
 TAKEN_AT_UTC = "2026-11-22T03:10:07Z"
 _INVENTORY = """\
@@ -39,7 +44,7 @@ def make_fleet(directory: Path, names: Iterable[str], snapshot: Path) -> Path:
         (directory / "clusters" / f"{name}.yml").write_text(_INVENTORY.format(name=name))
         backup = backup_of(directory, name)
         os.link(snapshot, backup)
-        facts = ScheduledFacts(
+        facts = ScheduledBackupMetadata(
             cluster=name,
             taken_at_utc=TAKEN_AT_UTC,
             host="master-1",
@@ -48,12 +53,12 @@ def make_fleet(directory: Path, names: Iterable[str], snapshot: Path) -> Path:
             cluster_id="cdf818194e3a8c32",
             shared_files={},
             encryption_keys=(),
-            snapshot=FileFacts(size_bytes=snapshot.stat().st_size, sha256=sha256),
+            snapshot=FileFingerprint(size_bytes=snapshot.stat().st_size, sha256=sha256),
         )
-        backup.with_suffix(".json").write_text(facts_text(facts))
+        backup.with_suffix(".json").write_text(format_metadata(facts))
     return directory / "fleet.yml"
 
 
 def backup_of(directory: Path, name: str) -> Path:
     """Return the path of the named cluster's backup."""
-    return directory / "backups" / f"{name_of(name, TAKEN_AT_UTC)}.db"
+    return directory / "backups" / f"{make_backup_name(name, TAKEN_AT_UTC)}.db"

@@ -15,7 +15,7 @@ from pathlib import Path
 from types import ModuleType
 
 import orchestrator
-from orchestrator.core.checks import Method, check_all
+from orchestrator.core.checks import RestoreMethod, check_all
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.static_pods import StaticPod
 from orchestrator.core.inventory.inventory import Host
@@ -23,7 +23,7 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
 from orchestrator.distros import DISTROS
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -111,7 +111,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     HostFacts: lambda _: HostFacts("master-1"),
     Iterable[StaticPod]: lambda _: builders.PODS,
     MasterFacts: lambda _: PLAN.facts[0],
-    Restored: lambda _: PLAN.restored,
+    RestoredState: lambda _: PLAN.restored,
     Proof | None: lambda _: None,
     ClusterIds: lambda _: ClusterIds("1", {}),
     SnapshotFacts: lambda _: builders.snapshot_facts(),
@@ -179,12 +179,12 @@ def views_with_facts(distro: str, facts: dict[str, str]) -> dict[str, HostFacts]
     """Parse ``facts`` as master-1 with the given distribution, and return it together with two healthy masters."""
     reader = DISTROS[distro]
     view = reader.read_host(HOST, facts, 0.0)
-    if reader.look_at_volume(HOST, view):
+    if reader.volume_query(HOST, view):
         view = reader.read_volume(view, facts)
     return HONEST | {"master-1": view}
 
 
 def run_all_checks(views: Mapping[str, HostFacts]) -> list[Finding]:
-    methods = (Method("aided"), Method("manual"))
+    methods = (RestoreMethod("aided"), RestoreMethod("manual"))
     cluster, snapshot = PLAN.inventory, PLAN.snapshot
     return [finding for method in methods for finding in check_all(cluster, snapshot, views, frozenset(), method)]

@@ -8,17 +8,22 @@ import pytest
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.runs.journal import FileJournal, read_journal
 from orchestrator.app.restore.saved_plan import read_plan
-from orchestrator.core.backups.catalog import kept, newest_of, passed_over, read_facts
+from orchestrator.core.backups.catalog import (
+    describe_stored_backup,
+    newer_faulty_backups,
+    newest_good_backup,
+    read_backup_metadata,
+)
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.stored_plan import parse_plan
-from orchestrator.core.plans.agreed import foreign_parts
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.report.plan import kept_paths
+from orchestrator.core.plans.reconcile import foreign_parts
+from orchestrator.core.report.plan import old_data_paths
 from orchestrator.core.report.run_report import make_report
-from orchestrator.core.runs.past import Seen, past_runs
-from orchestrator.core.scripts import calls_of
+from orchestrator.core.runs.past import ObservedRun, past_runs
+from orchestrator.core.scripts import host_calls
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.formats import FormatError, NewerFormatError, is_newer
 from tests.support import builders
@@ -50,7 +55,7 @@ def test_released_run_can_be_resumed_without_a_journal(release):
     plan = parse_plan(written_by(release, "plan.json"))
     assert plan.can_run
     assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
-    calls = [call for call in calls_of(plan.phases) if isinstance(call, Script)]
+    calls = [call for call in host_calls(plan.phases) if isinstance(call, Script)]
     assert {plan.command(call).script for call in calls} == set(plan.files.values())
 
 
@@ -59,16 +64,16 @@ def test_plan_keeps_its_bytes_and_names_its_old_data(release):
     text = written_by(release, "plan.json").strip()
     plan = parse_plan(text)
     assert (plan.text, plan.sha256) == (text, hashlib.sha256(text).hexdigest())
-    assert all(path.endswith(f".kr-{plan.run}") for path in kept_paths(plan).values())
-    assert (len(plan.members), len(kept_paths(plan)), plan.had_quorum) == (3, 3, True)
+    assert all(path.endswith(f".kr-{plan.run}") for path in old_data_paths(plan).values())
+    assert (len(plan.members), len(old_data_paths(plan)), plan.had_quorum) == (3, 3, True)
     assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
 
 
 @each_release
 def test_inventory_and_backup_metadata_open(release):
     assert len(load_inventory(FOLDER / release / "inventory.yml").masters) == 3
-    assert read_facts(written_by(release, "backup.json")).snapshot.live_keys > 0
-    assert read_facts(written_by(release, "scheduled-backup.json")).file.size_bytes > 0
+    assert read_backup_metadata(written_by(release, "backup.json")).snapshot.live_keys > 0
+    assert read_backup_metadata(written_by(release, "scheduled-backup.json")).file.size_bytes > 0
 
 
 @each_release
@@ -82,7 +87,7 @@ def test_journal_opens_and_gives_a_report(release, tmp_path):
     assert "keep.copy" in {step.step for step in report.steps if step.ok}
 
 
-@pytest.mark.parametrize(("parse", "name"), [(parse_plan, "plan.json"), (read_facts, "backup.json")])
+@pytest.mark.parametrize(("parse", "name"), [(parse_plan, "plan.json"), (read_backup_metadata, "backup.json")])
 def test_readers_check_the_number_and_ignore_new_keys(parse, name):
     assert parse(b"\xef\xbb\xbf" + changed("a8fcae3c", name, added_later=1)).format == 1
     with pytest.raises(NewerFormatError, match=UPGRADE):
@@ -115,20 +120,23 @@ def test_newer_attempt_in_a_journal_is_named_and_skipped(tmp_path):
 @pytest.mark.parametrize("metadata", [b"{", b'{"format": 2}', b'{"format": 1}', b""])
 def test_newer_backup_is_never_passed_over_silently(metadata):
     text = written_by("a8fcae3c", "backup.json")
-    size_bytes = read_facts(text).file.size_bytes
-    older, newer = kept("lab-20260101t000000z.db", size_bytes, text), kept("lab-20260102t000000z.db", 1, metadata)
+    size_bytes = read_backup_metadata(text).file.size_bytes
+    older, newer = (
+        describe_stored_backup("lab-20260101t000000z.db", size_bytes, text),
+        describe_stored_backup("lab-20260102t000000z.db", 1, metadata),
+    )
     if metadata:
-        with pytest.raises(RefusedError, match=r"lab-20260102t000000z\.db in there is newer .* its facts file is "):
-            newest_of((older, newer), "lab", "there", suggest_command("runs"), 2e9)
+        with pytest.raises(RefusedError, match=r"lab-20260102t000000z\.db in there is newer .* its metadata file is "):
+            newest_good_backup((older, newer), "lab", "there", suggest_command("runs"), 2e9)
     else:
-        assert passed_over((older, newer), newest_of((older, newer), "lab", "there", suggest_command("runs"), 2e9)) == (
-            newer,
-        )
+        assert newer_faulty_backups(
+            (older, newer), newest_good_backup((older, newer), "lab", "there", suggest_command("runs"), 2e9)
+        ) == (newer,)
 
 
 def test_unreadable_later_run_takes_the_rollback_away():
     plan = builders.plan()
-    (run,) = past_runs((Seen(plan, {}),), unreadable=["0-earlier", "z-later"])
+    (run,) = past_runs((ObservedRun(plan, {}),), unreadable=["0-earlier", "z-later"])
     assert run.superseded_by == ("z-later",)
 
 

@@ -26,7 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.config.inventory_file import load_inventory
-from orchestrator.adapters.ssh.command_text import run_text
+from orchestrator.adapters.ssh.command_text import action_script
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
@@ -123,8 +123,8 @@ ARGV: dict[str, Callable[[Hosts, int], tuple[list[str], dict[str, str]]]] = {
 def _one_line(hosts: Hosts) -> str:
     """Return the product's worker probe as a one-line command that every tool passes on unchanged."""
     inventory = load_inventory(hosts.write_inventory())
-    probe = DISTROS[inventory.distribution].look_at_host(inventory.workers[0])
-    text = run_text(probe.command(Scripts(read_templates())[probe.file]))
+    probe = DISTROS[inventory.distribution].host_query(inventory.workers[0])
+    text = action_script(probe.command(Scripts(read_templates())[probe.file]))
     return f"echo {base64.b64encode(text.encode()).decode()} | base64 -d | sh"
 
 

@@ -46,7 +46,7 @@ async def measure_probe(inventory_path: Path) -> dict[str, float]:
         observation = await observe(inventory, opened, distro, scripts, SystemClock())
         probe_finished = time.monotonic()
     return {
-        "answers": len(observation.views),
+        "answers": len(observation.facts_by_host),
         "open_s": opened_at - started,
         "look_s": probe_finished - probe_started,
         "close_s": time.monotonic() - probe_finished,

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from orchestrator.adapters.config.inventory_file import load_inventory
-from orchestrator.adapters.source import FileSource
+from orchestrator.adapters.push_source import FileSource
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates

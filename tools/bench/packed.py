@@ -19,7 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from orchestrator.adapters.stores.packed import unpack
+from orchestrator.adapters.stores.codec import unpack
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage
 from tests.support import snapshots

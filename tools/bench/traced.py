@@ -17,7 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.ssh.ready import Process, ReadyShells
+from orchestrator.adapters.ssh.ready_shells import Process, ReadyShells
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.cli.main import main
 from orchestrator.core.model.outcome import Output
@@ -103,8 +103,8 @@ class Trace:
 
     def install(self) -> None:
         """Patch the product so that it logs its calls."""
-        ask, channel, take = Shell.ask, Shell.channel, ReadyShells.take
-        run, phase = Coordinator.run, Coordinator._phase
+        ask, channel, take = Shell.run_once, Shell.open_channel, ReadyShells.take
+        run, phase = Coordinator.run, Coordinator._run_phase
 
         async def traced_ask(shell: Shell, words: Sequence[str], text: bytes = b"", **rest: Any) -> Output:
             with self.log_call():
@@ -137,11 +137,11 @@ class Trace:
             await phase(coordinator, current)
 
         for owner, name, wrapper in (
-            (Shell, "ask", traced_ask),
-            (Shell, "channel", traced_channel),
+            (Shell, "run_once", traced_ask),
+            (Shell, "open_channel", traced_channel),
             (ReadyShells, "take", traced_take),
             (Coordinator, "run", traced_run),
-            (Coordinator, "_phase", traced_phase),
+            (Coordinator, "_run_phase", traced_phase),
         ):
             setattr(owner, name, wrapper)
 

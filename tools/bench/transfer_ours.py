@@ -20,8 +20,8 @@ from contextlib import asynccontextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.compression import Pace, packed
+from orchestrator.adapters.push_source import FileSource
+from orchestrator.adapters.ssh.compression import CompressionTuner, compressed_frames
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.declared import Paths, Policies
@@ -30,7 +30,14 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult
 from orchestrator.core.model.plan import Push
 from orchestrator.core.scripts import Scripts
-from orchestrator.core.transfer.relay import Packing, Relay, TransferFacts, key_kind, parse_transfer_facts, relay_of
+from orchestrator.core.transfer.relay import (
+    Relay,
+    TransferCompression,
+    TransferFacts,
+    keyscan_type,
+    parse_transfer_facts,
+    plan_relay,
+)
 from orchestrator.engine.transfer import Transfers
 from orchestrator.ports import PushSource, Remote
 from tests.e2e.lab.commands import LabError, run
@@ -61,7 +68,14 @@ def copy_bytes(sample: Sample) -> int:
     """Return the size of one copy as the product compresses it, which is the minimum that must cross the link."""
 
     async def count() -> int:
-        return sum([len(chunk) async for chunk, _ in packed(FileSource(sample.path), 0, Packing.ZSTD, Pace())])
+        return sum(
+            [
+                len(chunk)
+                async for chunk, _ in compressed_frames(
+                    FileSource(sample.path), 0, TransferCompression.ZSTD, CompressionTuner()
+                )
+            ]
+        )
 
     return asyncio.run(count())
 
@@ -109,24 +123,24 @@ async def _relay(lab: Lab, pool: ConnectionPool, remotes: Mapping[str, Remote]) 
 
     async def probe_links(remote: Remote) -> TransferFacts:
         others = [name for name in remotes if name != remote.name]
-        peers = tuple(word for name in others for word in (name, lab.addresses[name], "22", key_kind(keys[name])))
+        peers = tuple(word for name in others for word in (name, lab.addresses[name], "22", keyscan_type(keys[name])))
         script = Script(file="observe/transfer.sh", values={"peers": peers})
         return parse_transfer_facts((await remote.query(script.command(text))).text)
 
     facts = await asyncio.gather(*map(probe_links, remotes.values()))
-    return relay_of(dict(zip(remotes, facts, strict=True)), endpoints, keys)
+    return plan_relay(dict(zip(remotes, facts, strict=True)), endpoints, keys)
 
 
 async def _distribute(pool: ConnectionPool, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
     source = FileSource(file)
-    transfers = Transfers(relay, pool.carrier(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
+    transfers = Transfers(relay, pool.make_distributor(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
 
     async def opened() -> PushSource:
         return source
 
     async def send_to(name: str) -> None:
         push = Push(path=TARGET_PATH, sha256=sha256, size_bytes=source.size_bytes)
-        outcome = await transfers.bring(name, push, opened, lambda done, total: None)
+        outcome = await transfers.copy_to(name, push, opened, lambda done, total: None)
         if outcome.result is not ActionResult.DONE:
             raise LabError(f"{name}: {outcome.result.name}: {outcome.detail}")
 

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from orchestrator.adapters.config.fleet_file import load_fleet
-from orchestrator.app.fleet.actions import do_task
-from orchestrator.app.fleet.dispatch import tasks_of
+from orchestrator.app.fleet.actions import execute_task
+from orchestrator.app.fleet.dispatch import build_tasks
 from tests.support.fleets import make_fleet
 from tests.support.snapshots import BINARIES, make_snapshot
 from tools.bench.cluster import SNAPSHOTS
@@ -38,10 +38,10 @@ class ElapsedTime(NamedTuple):
 
 def verify_sequentially(file: Path) -> ElapsedTime:
     """Verify all clusters sequentially in this process, and return the total time."""
-    tasks = [task.model_dump_json() for task in tasks_of("verify", load_fleet(file), None)]
+    tasks = [task.model_dump_json() for task in build_tasks("verify", load_fleet(file), None)]
     started = ElapsedTime(time.monotonic(), time.process_time())
     for task in tasks:
-        assert '"verdict":"good"' in do_task(task)
+        assert '"verdict":"good"' in execute_task(task)
     return ElapsedTime(time.monotonic() - started.wall_s, time.process_time() - started.cpu_s)
 
 

@@ -111,7 +111,8 @@ class DemoScenario:
 
     async def write_after_backup(self) -> None:
         self.print_heading(
-            f"After the backup: writing {WRITES_AFTER_BACKUP} more ConfigMaps, and changing {WRITES_AFTER_BACKUP} of the first ones."
+            f"After the backup: writing {WRITES_AFTER_BACKUP} more ConfigMaps, and changing "
+            f"{WRITES_AFTER_BACKUP} of the first ones."
         )
         changed = {key: value + b" (changed)" for key, value in configmaps("before", WRITES_AFTER_BACKUP).items()}
         member = self.cluster.member(self.cluster.masters[0])
@@ -188,7 +189,8 @@ class DemoScenario:
             if stored != backed_up:
                 raise ScenarioError(f"{host.name} does not store what the backup contains")
         self.print_line(
-            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are gone, as the plan announced."
+            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are "
+            "gone, as the plan announced."
         )
 
     def greeting_values(self) -> Mapping[str, object]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import pairwise
 
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, can_bump, can_restore
-from orchestrator.etcd.versions import Minor, dotted, why_not_started
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, can_bump, can_restore
+from orchestrator.etcd.versions import Minor, format_version, startup_refusal
 from tests.support.snapshots import VERSIONS
 
 MINORS: tuple[Minor, ...] = ((3, 4), (3, 5), (3, 6), (3, 7))
@@ -65,15 +65,17 @@ tool to all masters.
 
 def page() -> str:
     """Render the page as Markdown."""
-    etcd = [f"etcd {dotted(server)}" for server in MINORS]
-    snapshots = _table("snapshot of", etcd, {f"etcd {dotted(written)}": _snapshot_row(written) for written in MINORS})
+    etcd = [f"etcd {format_version(server)}" for server in MINORS]
+    snapshots = _table(
+        "snapshot of", etcd, {f"etcd {format_version(written)}": _snapshot_row(written) for written in MINORS}
+    )
     downgrades = {
-        f"{dotted(written)}, going down to {dotted(target)}": _downgrade_row(written, target)
+        f"{format_version(written)}, going down to {format_version(target)}": _downgrade_row(written, target)
         for target, written in pairwise(MINORS)
     }
     tools = {
         name: (*(_restore_cell(tool, server) for server in MINORS), _bump_cell(tool))
-        for name, tool in ((f"{name} {dotted(version)}", _tool(name, version)) for name, version in _tools())
+        for name, tool in ((f"{name} {format_version(version)}", _tool(name, version)) for name, version in _tools())
     }
     return "".join(
         (
@@ -89,12 +91,12 @@ def _table(first: str, titles: list[str], rows: dict[str, tuple[str, ...]]) -> s
 
 
 def _snapshot_row(written: Minor) -> tuple[str, ...]:
-    return _row(lambda server: "**no**" if why_not_started(server, written, None) else _override_cell(written, server))
+    return _row(lambda server: "**no**" if startup_refusal(server, written, None) else _override_cell(written, server))
 
 
 def _downgrade_row(written: Minor, target: Minor) -> tuple[str, ...]:
     def cell(server: Minor) -> str:
-        if why_not_started(server, written, target):
+        if startup_refusal(server, written, target):
             return "**no**"
         if server == target:
             return "yes"
@@ -115,17 +117,17 @@ def _tools() -> tuple[tuple[str, Minor], ...]:
     return (("etcdctl", (3, 4)), ("etcdctl", (3, 5)), *(("etcdutl", version) for version in MINORS[1:]))
 
 
-def _tool(name: str, version: Minor, patch: int = NEWEST_PATCH) -> Tool:
-    return Tool(ToolPlace.HOST, f"/usr/bin/{name}", f"{dotted(version)}.{patch}")
+def _tool(name: str, version: Minor, patch: int = NEWEST_PATCH) -> RestoreTool:
+    return RestoreTool(ToolLocation.HOST, f"/usr/bin/{name}", f"{format_version(version)}.{patch}")
 
 
-def _restore_cell(tool: Tool, server: Minor) -> str:
-    return "yes" if can_restore(tool, f"{dotted(server)}.0") else "**no**"
+def _restore_cell(tool: RestoreTool, server: Minor) -> str:
+    return "yes" if can_restore(tool, f"{format_version(server)}.0") else "**no**"
 
 
-def _bump_cell(tool: Tool) -> str:
+def _bump_cell(tool: RestoreTool) -> str:
     """Return the table cell that names the tool's first patch release that can bump the revision."""
     minor = tool.version.rpartition(".")[0]
     versions = (f"{minor}.{patch}" for patch in range(NEWEST_PATCH))
-    first = next(version for version in versions if can_bump(Tool(tool.place, tool.path, version), version))
+    first = next(version for version in versions if can_bump(RestoreTool(tool.place, tool.path, version), version))
     return "yes" if first.endswith(".0") else f"from {first}"

@@ -22,8 +22,8 @@ from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.outlook import outlook
-from orchestrator.core.runs.timeline import Event, moment, outage
+from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.runs.timeline import Event, find_outage, to_unix_time
 from orchestrator.errors import suggest_command
 from tests.support.browser import chromium
 from tests.support.screens import ManualClock
@@ -50,7 +50,7 @@ def save(console: Console, name: str, command: str) -> None:
 def draw_status(plan: Plan, events: Sequence[Event]) -> None:
     """Draw what `status` showed between the first attempt, which was interrupted, and the second."""
     second = [event["kind"] for event in events].index("attempt", 1)
-    first, now_s = events[:second], moment(str(events[second]["at_utc"]))
+    first, now_s = events[:second], to_unix_time(str(events[second]["at_utc"]))
     first_event = first[0]
     claim = Claim(plan.run, str(first_event["attempt"]), LAPTOP, str(first_event["at_utc"]), None)
     records: dict[str, list[ActionRecord]] = {host.name: [] for host in plan.inventory.hosts}
@@ -59,7 +59,7 @@ def draw_status(plan: Plan, events: Sequence[Event]) -> None:
         records[host].append(ActionRecord(name, 1, ActionState.ENDED, 0))
     claims = dict.fromkeys(plan.masters, claim)
     console = terminal()
-    run_outlook = outlook(plan, records, claims, "", outage(plan, first), now_s)
+    run_outlook = summarize_status(plan, records, claims, "", find_outage(plan, first), now_s)
     print_status(console, plan, records, claims, INVENTORY, run_outlook)
     save(console, "status", "status")
 
@@ -69,13 +69,13 @@ def draw_live(plan: Plan, events: Sequence[Event]) -> None:
     phase = next(candidate for candidate in plan.phases if candidate.name == "start")
     titles = {step.id: step.title for step in phase.steps}
     begin = next(number for number, event in enumerate(events) if event.get("phase") == "start")
-    clock = ManualClock(moment(str(events[begin - 1]["at_utc"])))
+    clock = ManualClock(to_unix_time(str(events[begin - 1]["at_utc"])))
     console = terminal()
     with LiveReporter(Console(file=io.StringIO(), width=COLUMNS), clock) as reporter:
         reporter.phase(phase.name, phase.title, plan.masters)
         for event in events[begin + 1 :]:
             host, step = str(event.get("step", "")).partition("/")[2], str(event.get("step", ""))
-            clock.now_s = moment(str(event["at_utc"]))
+            clock.now_s = to_unix_time(str(event["at_utc"]))
             if event["kind"] == "step-ended" and step.startswith("start.services"):
                 break
             state = "acting" if event["kind"] == "step-started" else "done"
@@ -91,8 +91,8 @@ def draw(directory: Path) -> None:
     plan = plan.model_copy(update={"snapshot_path": SNAPSHOT})
     events = tuple(read_journal(directory))
     console = terminal()
-    next_command = suggest_command("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
-    print_plan(console, plan, brief=True, next_step=next_command)
+    next_command = suggest_command("restore", "--snapshot", SNAPSHOT).to_shell(INVENTORY)
+    print_plan(console, plan, brief=True, next_command=next_command)
     save(console, "plan", "plan --snapshot backup.db --summary")
     draw_status(plan, events)
     draw_live(plan, events)

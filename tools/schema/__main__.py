@@ -14,9 +14,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from orchestrator.adapters.objects.kubernetes_schema import TABLE, read_schema
+from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH, read_schema
 from orchestrator.kubernetes.fields import ObjectError
-from tools.schema.go_types import Package, Types, read_package, short
+from tools.schema.go_types import GoPackage, TableBuilder, read_package, shorten_import_path
 
 RELEASES = ("0.20.15", "0.22.17", "0.25.16", "0.28.15", "0.31.14", "0.34.5", "0.37.0")
 MODULES = ("api", "apimachinery", "apiextensions-apiserver", "kube-aggregator")
@@ -31,7 +31,7 @@ def download_module(module: str, release: str) -> Path:
     return Path(json.loads(result.stdout)["Dir"])
 
 
-def read_packages(release: str) -> dict[str, Package]:
+def read_packages(release: str) -> dict[str, GoPackage]:
     """Read the Go packages of a release that have protobuf tags or are named `types`, keyed by their short path."""
     by_path = {}
     for module in MODULES:
@@ -43,7 +43,7 @@ def read_packages(release: str) -> dict[str, Package]:
             texts = (file.read_text(encoding="utf-8", errors="replace") for file in directory.glob("*.go"))
             if relative.name == "types" or any('protobuf:"' in text for text in texts):
                 package = read_package(directory, f"k8s.io/{module}/{relative}")
-                by_path[short(package.path)] = package
+                by_path[shorten_import_path(package.path)] = package
     return by_path
 
 
@@ -51,14 +51,14 @@ def main() -> None:
     """Write the table, and exit with an error if it decodes one of Kubernetes' own examples incorrectly."""
     structs, kinds = dict[str, dict[int, str]](), dict[str, str]()
     for release in RELEASES:
-        release_structs, release_kinds = Types(read_packages(release)).table()
+        release_structs, release_kinds = TableBuilder(read_packages(release)).build()
         for name, fields in release_structs.items():
             structs[name] = structs.get(name, {}) | fields
         kinds |= release_kinds
     used = reachable_structs(structs, kinds)
     field_lists = {name: [field for _, field in sorted(structs[name].items())] for name in used}
-    TABLE.write_bytes(format_table({"kinds": kinds, "structs": field_lists}))
-    print(f"{TABLE}: {len(kinds)} kinds, {len(used)} structs, {TABLE.stat().st_size} bytes")
+    SCHEMA_PATH.write_bytes(format_table({"kinds": kinds, "structs": field_lists}))
+    print(f"{SCHEMA_PATH}: {len(kinds)} kinds, {len(used)} structs, {SCHEMA_PATH.stat().st_size} bytes")
     mismatches = list(mismatched_examples(download_module("api", RELEASES[-1]) / "testdata" / "HEAD"))
     sys.exit(
         "\n".join(("these examples are decoded differently than by Kubernetes:", *mismatches)) if mismatches else 0

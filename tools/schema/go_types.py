@@ -29,7 +29,7 @@ ITEMS = "items"
 
 
 @dataclass(slots=True)
-class Package:
+class GoPackage:
     """The types that one Go package declares.
 
     Attributes:
@@ -42,34 +42,34 @@ class Package:
     path: str
     group: str | None = None
     structs: dict[str, list[tuple[str, str, str]]] = field(default_factory=dict)
-    named: dict[str, str] = field(default_factory=dict)
+    named_types: dict[str, str] = field(default_factory=dict)
 
 
-def short(path: str) -> str:
+def shorten_import_path(path: str) -> str:
     """Shorten an import path, for example `k8s.io/api/core/v1` to `core/v1`."""
     return re.sub(r"^k8s\.io/[\w-]+/(pkg/)?(apis/|api/|util/)?", "", path)
 
 
-def read_package(folder: Path, path: str) -> Package:
+def read_package(directory: Path, path: str) -> GoPackage:
     """Read the types of the Go package in ``directory``, whose import path is ``path``.
 
     Tests and generated files are skipped. Types from other packages are qualified with the short path of their package.
     """
-    package = Package(short(path))
-    for file in sorted(folder.glob("*.go")):
+    package = GoPackage(shorten_import_path(path))
+    for file in sorted(directory.glob("*.go")):
         if file.name.endswith(("_test.go", ".pb.go")) or file.name.startswith("zz_"):
             continue
         text = file.read_text(encoding="utf-8")
         if group := _GROUP.search(text):
             package.group = group[1]
-        imports = {alias or name.rpartition("/")[2]: short(name) for alias, name in _IMPORT.findall(text)}
+        imports = {alias or name.rpartition("/")[2]: shorten_import_path(name) for alias, name in _IMPORT.findall(text)}
 
         for name, body in _STRUCT.findall(text):
             package.structs[name] = [
                 (_qualify(go_type, imports), *_extract_tags(field_name, tags))
                 for field_name, go_type, tags in _FIELD.findall(body)
             ]
-        package.named |= {name: _qualify(go_type, imports) for name, go_type in _NAMED_TYPE.findall(text)}
+        package.named_types |= {name: _qualify(go_type, imports) for name, go_type in _NAMED_TYPE.findall(text)}
     return package
 
 
@@ -84,13 +84,13 @@ def _extract_tags(name: str, text: str) -> tuple[str, str]:
     return json[1] if json else name, protobuf[1] if protobuf else ""
 
 
-class Types:
+class TableBuilder:
     """A converter from Go packages to the schema table, which describes each field as `NUMBER NAME FLAGS TYPE`."""
 
-    def __init__(self, packages: Mapping[str, Package]) -> None:
+    def __init__(self, packages: Mapping[str, GoPackage]) -> None:
         self._packages = packages
 
-    def table(self) -> tuple[dict[str, dict[int, str]], dict[str, str]]:
+    def build(self) -> tuple[dict[str, dict[int, str]], dict[str, str]]:
         """Return each struct's fields by protobuf number, and the struct name of each `APIVERSION KIND`."""
         structs, kinds = dict[str, dict[int, str]](), dict[str, str]()
         for package in self._packages.values():
@@ -107,7 +107,7 @@ class Types:
                     kinds[f"{package.group}/{version} {name}".removeprefix("/")] = struct
         return structs, kinds
 
-    def _fields(self, package: Package, fields: list[tuple[str, str, str]]) -> Iterator[tuple[int, str]]:
+    def _fields(self, package: GoPackage, fields: list[tuple[str, str, str]]) -> Iterator[tuple[int, str]]:
         for go_type, json_tag, protobuf_tag in fields:
             if protobuf_tag in ("", "-"):
                 continue
@@ -125,7 +125,7 @@ class Types:
             )
             yield int(number), f"{number} {name or '-'} {flags or '-'} {self._type(package, go_type, label == 'rep')}"
 
-    def _type(self, package: Package, go_type: str, is_repeated: bool) -> str:
+    def _type(self, package: GoPackage, go_type: str, is_repeated: bool) -> str:
         """Return the table's notation for a Go type: `[]TYPE`, `map TYPE`, `items TYPE`, a scalar or a struct name."""
         go_type = go_type.removeprefix("*")
         if go_type in _SCALAR_TYPES:
@@ -136,7 +136,7 @@ class Types:
             return f"map {self._type(package, go_type.partition(']')[2], is_repeated=False)}"
         package_path, _, name = go_type.rpartition(".")
         owner = self._packages.get(package_path) if package_path else package
-        if owner and name in owner.named:
-            underlying = self._type(owner, owner.named[name], is_repeated)
+        if owner and name in owner.named_types:
+            underlying = self._type(owner, owner.named_types[name], is_repeated)
             return f"{ITEMS} {underlying[2:]}" if underlying.startswith("[]") and not is_repeated else underlying
         return f"{owner.path if owner else package_path}.{name}"

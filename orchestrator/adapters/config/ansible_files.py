@@ -16,8 +16,8 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_text
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.core.inventory.ansible_groups import VAULT, Groups, Variables, as_variables
-from orchestrator.core.timeouts import LOOK_S
+from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory, Variables, as_variables
+from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import UsageError
 
 _SUFFIXES = ("", ".yml", ".yaml", ".json")
@@ -35,7 +35,7 @@ _CONFIG_SETTINGS = {
 _STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
 
 
-def listed_by_ansible(path: Path) -> object:
+def run_ansible_inventory(path: Path) -> object:
     """Return the parsed output of `ansible-inventory --list`.
 
     Return None if Ansible is not installed or is known to misread the file. Raises ValueError if the command fails,
@@ -53,7 +53,7 @@ def listed_by_ansible(path: Path) -> object:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             check=False,
-            timeout=LOOK_S,
+            timeout=QUERY_S,
             env=os.environ | _STRICT_ENV,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -63,11 +63,11 @@ def listed_by_ansible(path: Path) -> object:
     return json.loads(process.stdout)
 
 
-def add_variable_files(inventory: Groups, directory: Path) -> list[str]:
+def add_variable_files(inventory: AnsibleInventory, directory: Path) -> list[str]:
     """Add `group_vars` and `host_vars` to the inventory, and return a warning for each file that cannot be read."""
     warnings: list[str] = []
     variables_by_directory = {
-        "group_vars": {name: group.from_files for name, group in inventory.groups.items()},
+        "group_vars": {name: group.file_variables for name, group in inventory.groups.items()},
         "host_vars": inventory.hosts,
     }
     for subdirectory, variables_by_name in variables_by_directory.items():
@@ -99,7 +99,7 @@ def _read_variables(path: Path, warnings: list[str]) -> Variables:
     except UsageError as error:
         warnings.append(error.message)
         return {}
-    if text.startswith(VAULT):
+    if text.startswith(VAULT_MARKER):
         warnings.append(f"{path}: encrypted with ansible-vault")
         return {}
     document = read_yaml(text, as_ansible=True)
@@ -107,7 +107,7 @@ def _read_variables(path: Path, warnings: list[str]) -> Variables:
     return as_variables(document.data)
 
 
-def add_configuration(inventory: Groups, directory: Path) -> list[str]:
+def add_ansible_cfg_defaults(inventory: AnsibleInventory, directory: Path) -> list[str]:
     """Add the defaults from the ansible.cfg that Ansible would use, and return a warning if it cannot be read."""
     inventory.defaults["inventory_dir"] = str(directory)
     parser = configparser.ConfigParser(inline_comment_prefixes=(";",), interpolation=None)

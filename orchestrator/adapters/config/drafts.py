@@ -9,16 +9,20 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from orchestrator.adapters.config.ansible_files import add_configuration, add_variable_files, listed_by_ansible
-from orchestrator.adapters.config.text_file import absolute
+from orchestrator.adapters.config.ansible_files import (
+    add_ansible_cfg_defaults,
+    add_variable_files,
+    run_ansible_inventory,
+)
+from orchestrator.adapters.config.text_file import resolve_path
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.inventory.ansible import draft_of
+from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.declared import Policies
-from orchestrator.core.inventory.draft import Draft, DraftHost, text_of
+from orchestrator.core.inventory.draft import Draft, DraftHost, render_draft
+from orchestrator.core.inventory.file_kinds import HostFileKind
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.inventory.kinds import Kind
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.text import one_per_line
 from orchestrator.distros import DISTROS
@@ -31,11 +35,12 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
 
     ``note`` is called with a message for each part that is ignored. Raises UsageError.
     """
-    draft, unknown_addresses = read_ansible(path, text, "", ask_ansible=False)
+    draft, unknown_addresses = read_ansible(path, text, "", use_ansible_inventory=False)
     if unknown_addresses:
         init_command = suggest_external("orchestrator", "init", "--from", str(path))
         raise UsageError(
-            f"{path} is {Kind.ANSIBLE} that does not give {unknown_addresses[0].partition(';')[0]}", init_command
+            f"{path} is {HostFileKind.ANSIBLE} that does not give {unknown_addresses[0].partition(';')[0]}",
+            init_command,
         )
     for warning in draft.left_out:
         note(f"left out of {path}: {warning}")
@@ -49,13 +54,13 @@ def load_draft(draft: Draft, source: str) -> Inventory:
     Raises UsageError if the draft is invalid. The message has no line numbers, because there is no such file.
     """
     try:
-        return parse_inventory(read_yaml(text_of(draft, read_templates())), "draft", DISTROS)
+        return parse_inventory(read_yaml(render_draft(draft, read_templates())), "draft", DISTROS)
     except UsageError as error:
         faults = re.findall(r"^ *draft:[0-9]+:[0-9]+ (.*)", error.message, re.MULTILINE) or [error.message]
         raise UsageError(one_per_line(f"cannot make an inventory from {source}", faults)) from error
 
 
-def read_ansible(path: Path, text: str, name: str, *, ask_ansible: bool) -> tuple[Draft, tuple[str, ...]]:
+def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: bool) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a message for each host whose address is unknown.
 
     With ``use_ansible_inventory``, the output of `ansible-inventory` is preferred. Our own parser still reads the file
@@ -64,25 +69,25 @@ def read_ansible(path: Path, text: str, name: str, *, ask_ansible: bool) -> tupl
     data, directory = read_yaml(text, as_ansible=True).data, path.absolute().parent
     try:
         groups, ansible_output, warnings = read_groups(text, data), None, []
-        if ask_ansible and not (isinstance(data, Mapping) and "_meta" in data):
+        if use_ansible_inventory and not (isinstance(data, Mapping) and "_meta" in data):
             try:
-                ansible_output = listed_by_ansible(path)
+                ansible_output = run_ansible_inventory(path)
             except ValueError as error:
                 warnings.append(f"values from Ansible's plugins: ansible-inventory failed ({error})")
         if ansible_output:
             groups = read_groups("", ansible_output)
         else:
             warnings += add_variable_files(groups, directory)
-        warnings += add_configuration(groups, directory)
+        warnings += add_ansible_cfg_defaults(groups, directory)
         distribution, guess = guess_from_ansible(groups)
-        draft, unknown_addresses = draft_of(groups, name, distribution)
+        draft, unknown_addresses = draft_from_ansible(groups, name, distribution)
     except UsageError as error:
         raise UsageError(f"{path}: {error.message}", suggest_external("${EDITOR:-vi}", str(path))) from error
     draft = replace(draft, guess=guess, left_out=(*draft.left_out, *warnings))
-    return with_full_paths(draft, directory), unknown_addresses
+    return with_absolute_paths(draft, directory), unknown_addresses
 
 
-def with_full_paths(draft: Draft, directory: Path) -> Draft:
+def with_absolute_paths(draft: Draft, directory: Path) -> Draft:
     """Return the draft with its relative paths made absolute.
 
     A path is resolved from the working directory if it exists there, as the other tool would do. Otherwise it is
@@ -93,9 +98,9 @@ def with_full_paths(draft: Draft, directory: Path) -> Draft:
         if name in ("", "none"):
             return name
         if name.startswith("~"):
-            absolute(name, directory)  # raises for the home directory of an unknown user
+            resolve_path(name, directory)  # raises for the home directory of an unknown user
             return name
-        return absolute(name, Path.cwd() if os.access(name, os.F_OK) else directory.absolute())
+        return resolve_path(name, Path.cwd() if os.access(name, os.F_OK) else directory.absolute())
 
     def resolve_host(host: DraftHost) -> DraftHost:
         known_hosts = tuple(map(resolve_name, host.known_hosts))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_text
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.core.backups.locations import Local, parse_location
+from orchestrator.core.backups.locations import LocalLocation, parse_location
 from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_error
 from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, FleetFile, parse_fleet
 from orchestrator.errors import UsageError, suggest_external
@@ -67,7 +67,7 @@ def _location_fault(text: str) -> str:
         location = parse_location(text)
     except UsageError as error:
         return error.message
-    return _home_fault(location.path) if isinstance(location, Local) else ""
+    return _home_fault(location.path) if isinstance(location, LocalLocation) else ""
 
 
 def _find_inventories(fleet_file: Path, name: str) -> list[Path]:
@@ -89,7 +89,7 @@ def _backup_policy(group: ClusterGroup, directory: Path) -> BackupPolicy:
     """Return the group's backup policy, with a local backup path made absolute."""
     policy = BackupPolicy.model_validate(group.model_dump(include=set(BackupPolicy.model_fields)))
     location = parse_location(group.backups) if group.backups else None
-    if isinstance(location, Local):
+    if isinstance(location, LocalLocation):
         path = (directory / Path(location.path).expanduser()).absolute()
         return policy.model_copy(update={"backups": str(path)})
     return policy

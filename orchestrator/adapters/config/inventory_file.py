@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from orchestrator.adapters.config.text_file import absolute, read_text
+from orchestrator.adapters.config.text_file import read_text, resolve_path
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.document import MarkedDocument
+from orchestrator.core.inventory.file_kinds import UNSUPPORTED_REASONS, HostFileKind, detect_file_kind
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.inventory.kinds import UNSUPPORTED, Kind, kind_of
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError, suggest_external
@@ -21,8 +21,8 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
 
     Raises UsageError if the file does not exist or is invalid. The message lists all faults in the file.
     """
-    text, document, kind = recognise(path)
-    if kind is Kind.ANSIBLE:
+    text, document, kind = read_and_detect_format(path)
+    if kind is HostFileKind.ANSIBLE:
         from orchestrator.adapters.config.drafts import load_ansible  # rarely needed, and every command must start fast
 
         inventory = load_ansible(path, text, note)
@@ -35,7 +35,7 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
     return inventory.model_copy(update={"hosts": hosts})
 
 
-def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
+def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKind | None]:
     """Read a file that lists a cluster's hosts, and detect which tool it belongs to.
 
     Return the text, the parsed document and the other tool's format, which is None for our own format. Raises
@@ -43,17 +43,17 @@ def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
     """
     text = read_text(path)
     document = read_yaml(text)
-    kind = kind_of(text, document.data)
-    if kind in UNSUPPORTED:
-        raise UsageError(f"{path} is {kind}: {UNSUPPORTED[kind]}, and this program cannot restore that yet")
+    kind = detect_file_kind(text, document.data)
+    if kind in UNSUPPORTED_REASONS:
+        raise UsageError(f"{path} is {kind}: {UNSUPPORTED_REASONS[kind]}, and this program cannot restore that yet")
     return text, document, kind
 
 
 def _with_absolute_paths(host: Host, directory: Path) -> Host:
     return host.model_copy(
         update={
-            "key": host.key and absolute(host.key, directory),
-            "known_hosts": tuple(absolute(name, directory) for name in host.known_hosts),
-            "config": host.config if host.config in (None, "none") else absolute(host.config, directory),
+            "key": host.key and resolve_path(host.key, directory),
+            "known_hosts": tuple(resolve_path(name, directory) for name in host.known_hosts),
+            "config": host.config if host.config in (None, "none") else resolve_path(host.config, directory),
         }
     )

@@ -8,7 +8,7 @@ from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
 # 1,000 hosts take about 100 kB.
-LARGEST_FILE_MIB = 4
+MAX_FILE_MIB = 4
 
 
 def read_text(path: Path, description: str = "inventory") -> str:
@@ -16,7 +16,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
 
     ``description`` names the kind of file in error messages. Raises UsageError.
     """
-    limit_bytes = LARGEST_FILE_MIB << 20
+    limit_bytes = MAX_FILE_MIB << 20
     try:
         with path.open("rb") as file:  # a device or a pipe has no size to check beforehand
             content = file.read(limit_bytes + 1)
@@ -31,7 +31,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
         ) from error
     if len(content) > limit_bytes:
         raise UsageError(
-            f"the {description} {path} exceeds the limit of {LARGEST_FILE_MIB} MiB",
+            f"the {description} {path} exceeds the limit of {MAX_FILE_MIB} MiB",
             suggest_external("ls", "-l", str(path)),
         )
     try:
@@ -42,7 +42,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
 
 
-def absolute(name: str, directory: Path) -> str:
+def resolve_path(name: str, directory: Path) -> str:
     """Return the absolute form of a path that appears in a file in ``directory``. Raises UsageError."""
     try:
         return os.path.normpath(directory / Path(name).expanduser())

@@ -10,7 +10,7 @@ import re
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, Path, Scalar, dotted
+from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, Path, Scalar, format_path
 
 _TAG_PREFIX = "tag:yaml.org,2002:"
 _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq", "merge", "value"}
@@ -160,7 +160,7 @@ class _Reader:
             raise _LimitError(_TOO_MANY)
 
     def _add_fault(self, node: Node, path: Path, text: str) -> None:
-        self.faults.append(Fault(_mark(node.start_mark), dotted(path), text))
+        self.faults.append(Fault(_mark(node.start_mark), format_path(path), text))
 
 
 def _failed_document(mark: Mark, text: str) -> MarkedDocument:

@@ -16,11 +16,11 @@ from typing import Any
 import distributed
 from distributed.protocol import pickle as dask_pickle
 
-from orchestrator.core.timeouts import WORKER_S
+from orchestrator.core.timeouts import DASK_WORKER_WAIT_S
 from orchestrator.errors import UnreachableError, UsageError
 from orchestrator.ports import TaskLostError
 
-MOST_BYTES = 1 << 20
+MAX_RESULT_BYTES = 1 << 20
 """The size limit for one cluster's result, which consists mostly of the findings about its hosts."""
 
 
@@ -91,13 +91,15 @@ class DaskWorkers:
             result.cancel()
             no_worker.cancel()
         text = result.result()
-        return text if isinstance(text, str) and len(text) <= MOST_BYTES else ""  # the caller rejects an empty result
+        return (
+            text if isinstance(text, str) and len(text) <= MAX_RESULT_BYTES else ""
+        )  # the caller rejects an empty result
 
     async def _wait_until_no_worker(self, zone: str) -> None:
         """Return once no worker has served the zone for a while. Dask itself would wait for one forever."""
         failed_checks = 0
         while failed_checks < 2:
-            await asyncio.sleep(WORKER_S / 2)
+            await asyncio.sleep(DASK_WORKER_WAIT_S / 2)
             try:
                 scheduler_info = await self._client.scheduler.identity(n_workers=-1)
             except OSError:  # the scheduler is unreachable, which counts as having no workers
@@ -152,8 +154,8 @@ def restrict_unpickling() -> None:
     No documented setting does this. The client's `deserializers` cover the results of tasks, but Dask always unpickles
     frames marked `__Pickled__`, exceptions, and the type of a result.
     """
-    dask_pickle.loads = load_bytes
-    distributed.client.loads = load_bytes  # that module imports the function by name
+    dask_pickle.loads = restricted_loads
+    distributed.client.loads = restricted_loads  # that module imports the function by name
 
 
 class _BytesUnpickler(pickle.Unpickler):
@@ -165,6 +167,6 @@ class _BytesUnpickler(pickle.Unpickler):
         raise TypeError(f"refused to load {module}.{name}")
 
 
-def load_bytes(data: bytes, *, buffers: Any = ()) -> Any:
+def restricted_loads(data: bytes, *, buffers: Any = ()) -> Any:
     """Unpickle plain data only, as a replacement for Dask's `loads`. Raises TypeError for any class except `bytes`."""
     return _BytesUnpickler(io.BytesIO(data), buffers=buffers).load()

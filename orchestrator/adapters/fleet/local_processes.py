@@ -17,7 +17,7 @@ from contextlib import suppress
 from multiprocessing.connection import Connection
 from multiprocessing.context import ForkContext, SpawnContext
 
-from orchestrator.core.timeouts import LEAVE_S
+from orchestrator.core.timeouts import CLEANUP_S
 from orchestrator.ports import TaskLostError
 
 _CONTEXT = ForkContext() if sys.platform == "linux" else SpawnContext()
@@ -88,7 +88,7 @@ class _Worker:
             for _ in range(2):
                 os.kill(self.process.pid, signal.SIGINT)
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(LEAVE_S):
+                    async with asyncio.timeout(CLEANUP_S):
                         return await _wait_readable(self.process.sentinel)
         except (ProcessLookupError, ConnectionError):
             return None

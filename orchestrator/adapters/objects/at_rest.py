@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 import yaml
 
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.fields import CBOR, ENCRYPTED, PREFIX, ObjectError, encryption_of
+from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOBUF_PREFIX, ObjectError, encryption_key
 
 _BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
 
@@ -22,7 +22,7 @@ class DecryptionError(ObjectError):
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
+class EncryptionKey:
     """One key of an EncryptionConfiguration."""
 
     provider: str
@@ -32,23 +32,23 @@ class Key:
     @property
     def prefix(self) -> bytes:
         """The prefix of every etcd value that was encrypted with this key."""
-        return ENCRYPTED + f"{self.provider}:v1:{self.name}:".encode()
+        return ENCRYPTED_PREFIX + f"{self.provider}:v1:{self.name}:".encode()
 
 
 @dataclass(frozen=True, slots=True)
-class Keys:
+class EncryptionKeys:
     """The available decryption keys.
 
     Attributes:
         source: Where the keys come from or, if there are none, the reason. Error messages quote it.
     """
 
-    keys: tuple[Key, ...] = ()
+    keys: tuple[EncryptionKey, ...] = ()
     source: str = "pass the masters' configuration with --encryption-config"
 
     def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
         """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError."""
-        encryption = encryption_of(value)
+        encryption = encryption_key(value)
         if not encryption:
             return value
         provider, name = encryption
@@ -69,14 +69,14 @@ class Keys:
         raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {reason}")
 
 
-NO_KEYS = Keys()
+NO_KEYS = EncryptionKeys()
 
 
-def parse_keys(text: bytes, source: str) -> Keys:
+def parse_keys(text: bytes, source: str) -> EncryptionKeys:
     """Parse the keys of an EncryptionConfiguration. Raises UsageError, whose message never quotes the file."""
     try:
         keys = tuple(
-            Key(name, str(key["name"]), b64decode(str(key["secret"])))
+            EncryptionKey(name, str(key["name"]), b64decode(str(key["secret"])))
             for rule in yaml.safe_load(text)["resources"]
             for provider in rule["providers"]
             for name in _DECRYPTORS
@@ -86,7 +86,7 @@ def parse_keys(text: bytes, source: str) -> Keys:
         raise UsageError(
             f"{source} is not an EncryptionConfiguration: name the API server's --encryption-provider-config"
         ) from None
-    return Keys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
+    return EncryptionKeys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
 
 
 def _is_object(plaintext: bytes) -> bool:
@@ -94,7 +94,7 @@ def _is_object(plaintext: bytes) -> bool:
 
     CBC has no authentication, so a wrong key can produce random bytes with valid padding.
     """
-    return plaintext.startswith((PREFIX, CBOR, b'{"'))
+    return plaintext.startswith((PROTOBUF_PREFIX, CBOR_PREFIX, b'{"'))
 
 
 def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:

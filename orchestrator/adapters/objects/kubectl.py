@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
 
-from orchestrator.adapters.local_socket import SocketConnection
-from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, read_answer
-from orchestrator.core.timeouts import ANSWER_S, CONNECT_S
+from orchestrator.adapters.local_socket import UnixHttpConnection
+from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, read_api_response
+from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
 
 _SUPERVISOR = """
@@ -54,7 +54,7 @@ class Kubectl:
             raise UsageError("kubectl is not installed: omit --kubeconfig to reach the API server through a master")
         self._argv = [binary, f"--kubeconfig={kubeconfig.expanduser().absolute()}"]
         view_argv = [*self._argv, "config", "view", "--minify", "--output=json"]  # without the secrets
-        process = subprocess.run(view_argv, capture_output=True, text=True, check=False, timeout=ANSWER_S)
+        process = subprocess.run(view_argv, capture_output=True, text=True, check=False, timeout=API_REQUEST_S)
         try:
             entry = json.loads(process.stdout)["clusters"][0]
             self.cluster, self.server = str(entry["name"]), str(entry["cluster"]["server"])
@@ -95,7 +95,7 @@ class Kubectl:
         return tuple(response for responses in results for response in responses)
 
     def _send_batch(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        connection = SocketConnection(self._socket_path, ANSWER_S)
+        connection = UnixHttpConnection(self._socket_path, API_REQUEST_S)
         try:
             return tuple(_send(connection, request) for request in requests)
         finally:
@@ -111,11 +111,11 @@ class Kubectl:
             time.sleep(_POLL_S)
 
 
-def _send(connection: SocketConnection, request: ApiRequest) -> ApiResponse:
+def _send(connection: UnixHttpConnection, request: ApiRequest) -> ApiResponse:
     with suppress(OSError, http.client.HTTPException):
         headers = {"Content-Type": request.media, "Accept": "application/json"}
         connection.request(request.method, request.path, request.text.encode() or None, headers)
         response = connection.getresponse()
-        return read_answer(response.status, response.read().decode("utf-8", "replace"))
+        return read_api_response(response.status, response.read().decode("utf-8", "replace"))
     connection.close()
     return ApiResponse(0)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from orchestrator.kubernetes.schema import Schema
 
-TABLE = Path(__file__).with_name("kubernetes_schema.json")
+SCHEMA_PATH = Path(__file__).with_name("kubernetes_schema.json")
 
 
 def read_schema() -> Schema:
     """Read the schema table that ships with the package."""
-    table = json.loads(TABLE.read_bytes())
+    table = json.loads(SCHEMA_PATH.read_bytes())
     return Schema(table["kinds"], table["structs"])

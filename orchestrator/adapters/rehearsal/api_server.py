@@ -16,23 +16,23 @@ from http import HTTPStatus
 from pathlib import Path
 
 from orchestrator.adapters.local_socket import free_port
-from orchestrator.adapters.rehearsal.etcd import ThrowawayEtcd, version_of
-from orchestrator.core.hosts.api_calls import JSON, ApiResponse, read_answer
+from orchestrator.adapters.rehearsal.etcd import TemporaryEtcd, read_version_line
+from orchestrator.core.hosts.api_calls import JSON, ApiResponse, read_api_response
 from orchestrator.core.rehearsal.api import (
-    API_SERVER,
-    CERTIFICATES,
-    EGRESS,
-    KEY,
-    NOWHERE,
-    TOKEN,
+    API_SERVER_BINARY,
+    BLOCKED_EGRESS_CONFIG,
+    CERTIFICATE_DIRECTORY,
+    EGRESS_FILE,
+    SERVICE_ACCOUNT_KEY_FILE,
+    TOKEN_FILE,
     server_options,
 )
-from orchestrator.core.timeouts import ANSWER_S
+from orchestrator.core.timeouts import API_REQUEST_S
 from orchestrator.errors import UsageError
 
 
 @dataclass(frozen=True, slots=True)
-class ApiProgram:
+class ApiServerBinary:
     """A kube-apiserver binary on the laptop.
 
     Attributes:
@@ -44,55 +44,59 @@ class ApiProgram:
     encryption: Path | None
 
 
-def find_api_server(path: Path | None, encryption: Path | None, *, is_needed: bool) -> ApiProgram | None:
+def find_api_server(path: Path | None, encryption: Path | None, *, required: bool) -> ApiServerBinary | None:
     """Return the kube-apiserver at ``path`` or, without a path, the one on the PATH.
 
     If there is none, return None, or raise UsageError if ``required`` is set.
     """
-    binary = shutil.which(str(path.absolute()) if path else API_SERVER)
+    binary = shutil.which(str(path.absolute()) if path else API_SERVER_BINARY)
     if not binary:
-        if is_needed:
-            raise UsageError(f"cannot find the executable {path or API_SERVER}: name it with --kube-apiserver")
+        if required:
+            raise UsageError(f"cannot find the executable {path or API_SERVER_BINARY}: name it with --kube-apiserver")
         return None
-    return ApiProgram(binary, version_of(binary).removeprefix("Kubernetes "), encryption)
+    return ApiServerBinary(binary, read_version_line(binary).removeprefix("Kubernetes "), encryption)
 
 
-class ThrowawayApi:
+class TemporaryApiServer:
     """A temporary API server that uses a running temporary etcd and stops with it.
 
     ``prefix`` is the prefix of Kubernetes' keys in etcd.
     """
 
-    def __init__(self, binary: ApiProgram, etcd: ThrowawayEtcd, prefix: str) -> None:
+    def __init__(self, binary: ApiServerBinary, etcd: TemporaryEtcd, prefix: str) -> None:
         import asyncssh  # as slow to import as everything else together, and only needed here to generate a key
 
-        self._directory, self._port, token = etcd.folder, free_port(), secrets.token_urlsafe(32)
+        self._directory, self._port, token = etcd.directory, free_port(), secrets.token_urlsafe(32)
         self._connection: http.client.HTTPSConnection | None = None
         self._headers = {"Authorization": f"Bearer {token}"}
         key = asyncssh.generate_private_key("ecdsa-sha2-nistp256").export_private_key("pkcs1-pem").decode()
-        files = {TOKEN: f'{token},rehearsal,1,"system:masters"\n', KEY: key, EGRESS: json.dumps(NOWHERE)}
+        files = {
+            TOKEN_FILE: f'{token},rehearsal,1,"system:masters"\n',
+            SERVICE_ACCOUNT_KEY_FILE: key,
+            EGRESS_FILE: json.dumps(BLOCKED_EGRESS_CONFIG),
+        }
         for name, text in files.items():  # only the owner can read the directory, so these secrets are safe
             (self._directory / name).write_text(text, encoding="utf-8")
         options = server_options(prefix, str(binary.encryption.absolute()) if binary.encryption else "")
-        etcd.start(API_SERVER, (binary.path, *options, f"--secure-port={self._port}"))
+        etcd.start_client(API_SERVER_BINARY, (binary.path, *options, f"--secure-port={self._port}"))
 
     @property
     def is_ready(self) -> bool:
         """Whether `/readyz` reports that the server is ready."""
         return self._get("/readyz", "text/plain")[0] == HTTPStatus.OK
 
-    def ask(self, path: str, media_type: str = JSON) -> ApiResponse:
+    def get(self, path: str, media_type: str = JSON) -> ApiResponse:
         """Send a GET request that accepts the given media type, and return the response."""
-        return read_answer(*self._get(path, media_type))
+        return read_api_response(*self._get(path, media_type))
 
     def _get(self, path: str, media_type: str) -> tuple[int, str]:
         """Return the status and body of a GET request. The status is 0 if there is no response."""
         try:
             if self._connection is None:
                 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                context.load_verify_locations(self._directory / CERTIFICATES / "apiserver.crt")
+                context.load_verify_locations(self._directory / CERTIFICATE_DIRECTORY / "apiserver.crt")
                 self._connection = http.client.HTTPSConnection(
-                    "127.0.0.1", self._port, timeout=ANSWER_S, context=context
+                    "127.0.0.1", self._port, timeout=API_REQUEST_S, context=context
                 )
             self._connection.request("GET", path, headers={**self._headers, "Accept": media_type})
             response = self._connection.getresponse()

@@ -20,8 +20,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from orchestrator.adapters.local_socket import SocketConnection
-from orchestrator.core.rehearsal.api import CLIENT
+from orchestrator.adapters.local_socket import UnixHttpConnection
+from orchestrator.core.rehearsal.api import ETCD_CLIENT_URL
 from orchestrator.errors import UsageError
 
 _PEER, _RESTORED, _ENDED, _LOG = "peer:0", "restored", "ended", "log"
@@ -40,7 +40,7 @@ trap : TERM # this shell survives SIGTERM, but the commands that it starts do no
         exec "$6" --data-dir "$4" --name rehearsal --quota-backend-bytes 100000000000 \\
             --listen-peer-urls unix://{_PEER} --initial-advertise-peer-urls unix://{_PEER} \\
             --initial-cluster rehearsal=unix://{_PEER} \\
-            --listen-client-urls {CLIENT} --advertise-client-urls {CLIENT}
+            --listen-client-urls {ETCD_CLIENT_URL} --advertise-client-urls {ETCD_CLIENT_URL}
 }} >{_LOG} 2>&1 </dev/null 3<&- &
 member=$!
 {{
@@ -62,7 +62,7 @@ wait # a signal interrupts the first wait
 
 
 @dataclass(frozen=True, slots=True)
-class Programs:
+class EtcdBinaries:
     """The etcd binaries for a rehearsal.
 
     Attributes:
@@ -76,25 +76,25 @@ class Programs:
     version: str
 
 
-def find_programs(folder: Path | None) -> Programs:
+def find_etcd_binaries(directory: Path | None) -> EtcdBinaries:
     """Find etcd and etcdutl (etcdctl before 3.5) in ``directory``, or else on the PATH. Raises UsageError."""
-    search_path = str(folder) if folder else None
+    search_path = str(directory) if directory else None
     etcd = shutil.which("etcd", path=search_path)
     tool = shutil.which("etcdutl", path=search_path) or shutil.which("etcdctl", path=search_path)
     if not etcd or not tool:
         missing = "etcdutl" if etcd else "etcd"
         raise UsageError(
-            f"no {missing} in {folder or 'the PATH'}: rehearse on a host with --on HOST, or unpack the release that "
+            f"no {missing} in {directory or 'the PATH'}: rehearse on a host with --on HOST, or unpack the release that "
             "your masters run from https://github.com/etcd-io/etcd/releases and name its directory with --etcd"
         )
-    return Programs(
+    return EtcdBinaries(
         str(Path(etcd).absolute()),
         str(Path(tool).absolute()),
-        version_of(etcd).removeprefix("etcd Version: "),
+        read_version_line(etcd).removeprefix("etcd Version: "),
     )
 
 
-def version_of(binary: str) -> str:
+def read_version_line(binary: str) -> str:
     """Return the first line that a binary prints for `--version`. Raises UsageError if it cannot run here."""
     try:
         process = subprocess.run(
@@ -114,7 +114,7 @@ def _environment() -> dict[str, str]:
     return {name: text for name, text in os.environ.items() if not name.startswith("ETCD") or name == _ARCH_VARIABLE}
 
 
-class ThrowawayEtcd:
+class TemporaryEtcd:
     """A temporary single-member etcd, restored from a snapshot. Use it as a context manager.
 
     ``data_directory`` must not exist yet, and its disk must have enough free space. ``is_hashed`` says whether the
@@ -124,10 +124,10 @@ class ThrowawayEtcd:
         directory: A private working directory, deleted on exit. Clients that run in it reach etcd at ``CLIENT``.
     """
 
-    def __init__(self, binaries: Programs, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
-        self.folder = Path(tempfile.mkdtemp(prefix="orchestrator-"))  # a socket's path must be short
+    def __init__(self, binaries: EtcdBinaries, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
+        self.directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))  # a socket's path must be short
         skip_hash_check = "false" if is_hashed else "true"
-        arguments = (self.folder, binaries.tool, snapshot.absolute(), data_directory, skip_hash_check, binaries.etcd)
+        arguments = (self.directory, binaries.tool, snapshot.absolute(), data_directory, skip_hash_check, binaries.etcd)
         argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, arguments)]
         self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True, env=_environment())
 
@@ -143,11 +143,11 @@ class ThrowawayEtcd:
         if self._process.returncode < 0:  # the shell was killed before it could clean up
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
-            shutil.rmtree(self.folder, ignore_errors=True)
+            shutil.rmtree(self.directory, ignore_errors=True)
 
-    def start(self, name: str, argv: Sequence[str]) -> None:
+    def start_client(self, name: str, argv: Sequence[str]) -> None:
         """Start a client of this etcd in the working directory, with its output in `NAME.log`. It stops with etcd."""
-        (self.folder / name).write_text(f"echo $$ >{name}.pid\nexec {shlex.join(argv)}\n", encoding="utf-8")
+        (self.directory / name).write_text(f"echo $$ >{name}.pid\nexec {shlex.join(argv)}\n", encoding="utf-8")
         assert self._process.stdin is not None
         self._process.stdin.write(f"{name}\n".encode())
         self._process.stdin.flush()
@@ -155,24 +155,24 @@ class ThrowawayEtcd:
     @property
     def is_restored(self) -> bool:
         """Whether the tool has restored the snapshot."""
-        return (self.folder / _RESTORED).exists()
+        return (self.directory / _RESTORED).exists()
 
-    def has_ended(self, client: str = "") -> bool:
+    def has_exited(self, client: str = "") -> bool:
         """Return whether the named client has exited or, without a name, whether etcd or the restore has.
 
         Either means a failure, because these processes are meant to run until the context exits.
         """
-        return (self.folder / (f"{client}.{_ENDED}" if client else _ENDED)).exists()
+        return (self.directory / (f"{client}.{_ENDED}" if client else _ENDED)).exists()
 
-    def last_words(self, client: str = "") -> str:
+    def last_log_line(self, client: str = "") -> str:
         """Return the last line that the named client has logged or, without a name, that etcd or the restore has."""
-        log = self.folder / (f"{client}.{_LOG}" if client else _LOG)
+        log = self.directory / (f"{client}.{_LOG}" if client else _LOG)
         lines = log.read_text("utf-8", "replace").strip().splitlines() if log.exists() else []
         return lines[-1] if lines else ""
 
-    def ask(self, path: str, body: str) -> str:
+    def query_peer(self, path: str, body: str) -> str:
         """Send a GET request to etcd's peer socket and return the body, or an empty string if there is no response."""
-        connection = SocketConnection(self.folder / _PEER, _QUERY_S)
+        connection = UnixHttpConnection(self.directory / _PEER, _QUERY_S)
         try:
             connection.request("GET", path, body)
             return connection.getresponse().read().decode("utf-8", "replace")

@@ -21,7 +21,7 @@ for name; do "$docker" cp -L "$container:{_BIN_DIRECTORY}/$name" "$directory/$na
 """
 
 
-def copy_programs(image: str, names: Sequence[str], directory: Path) -> None:
+def copy_binaries(image: str, names: Sequence[str], directory: Path) -> None:
     """Copy the named binaries from the image into ``directory``, skipping those that the image lacks.
 
     Raises UsageError if the image has none of them or is not available.

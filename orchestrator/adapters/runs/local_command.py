@@ -16,12 +16,12 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.text import format_duration
 from orchestrator.ports import Clock
 
-NOT_STARTED = 127
+NOT_STARTED_EXIT_CODE = 127
 """The exit status that a shell uses for a command that it cannot find."""
 _POLL_S, _KILL_AFTER_S, _TAIL_BYTES = 0.2, 10.0, 4096
 
 
-async def run_program(
+async def run_local_command(
     argv: Sequence[str], env: Mapping[str, str], timeout_s: float, log: Path, clock: Clock
 ) -> ActionOutcome:
     """Run a command and wait for it to exit. Its output is appended to the file ``log``.
@@ -32,7 +32,9 @@ async def run_program(
     try:
         process = _start(argv, env, log)
     except OSError as error:
-        return ActionOutcome(ActionResult.FAILED, NOT_STARTED, detail=f"cannot start {argv[0]}: {error.strerror}")
+        return ActionOutcome(
+            ActionResult.FAILED, NOT_STARTED_EXIT_CODE, detail=f"cannot start {argv[0]}: {error.strerror}"
+        )
     deadline_s = clock.monotonic() + timeout_s
     while process.poll() is None and clock.monotonic() < deadline_s:
         await clock.sleep(_POLL_S)

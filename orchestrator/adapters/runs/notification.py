@@ -13,7 +13,7 @@ from orchestrator.core.text import printable
 from orchestrator.core.timeouts import NOTIFY_S
 
 
-def send(address: str, report: Mapping[str, Any]) -> str:
+def send_notification(address: str, report: Mapping[str, Any]) -> str:
     """Send a report, and return the reason for a failure or an empty string on success.
 
     An HTTP(S) address receives the whole report as JSON. Any other address receives only its title and first sentence.

@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from orchestrator.core.text import format_duration, format_size, printable
 from orchestrator.ports import Clock
 
-ACTING, WAITING, ALREADY, FAILED = "acting", "waiting", "already", "failed"
+ACTING, WAITING, ALREADY_DONE, FAILED = "acting", "waiting", "already", "failed"
 """The states that the coordinator reports for a step. A step that succeeds has a fifth state, `done`."""
 COPIED = "copied"
 """The state of a host, or of the laptop, that has finished a transfer that was not part of a step."""
 
 
 @dataclass(slots=True)
-class Move:
+class TransferMeter:
     """The progress of one file transfer.
 
     Attributes:
@@ -34,7 +34,7 @@ class Move:
         """The percentage of the file that has been transferred."""
         return 100 * self.done_bytes // self.total_bytes if self.total_bytes else 100
 
-    def words(self, now_s: float) -> str:
+    def describe(self, now_s: float) -> str:
         """Return a text such as `45% of 412.0 MiB, 98.1 MiB/s, 2s left`. Rate and time are omitted until known."""
         text = f"{self.percent}% of {format_size(self.total_bytes)}"
         moved_bytes, seconds = self.done_bytes - self.first_bytes, now_s - self.first_at_s
@@ -45,7 +45,7 @@ class Move:
 
 
 @dataclass(slots=True)
-class Line:
+class HostStatusLine:
     """One host's line in the progress display: its latest step and the state of that step.
 
     Attributes:
@@ -60,10 +60,10 @@ class Line:
     state: str = ""
     detail: str = ""
     took_s: float | None = None
-    move: Move | None = None
+    transfer: TransferMeter | None = None
 
     @property
-    def under_way(self) -> bool:
+    def in_progress(self) -> bool:
         """Whether the step is running or waiting."""
         return self.state in (ACTING, WAITING)
 
@@ -73,7 +73,7 @@ class Line:
 
 
 @dataclass(slots=True)
-class Board:
+class ProgressBoard:
     """The progress of the current phase.
 
     Attributes:
@@ -89,8 +89,8 @@ class Board:
     phase_name: str = ""
     title: str = ""
     since_s: float = 0.0
-    lines: dict[str, Line] = field(default_factory=dict)
-    barrier: dict[str, str] = field(default_factory=dict)
+    lines: dict[str, HostStatusLine] = field(default_factory=dict)
+    barrier_reasons: dict[str, str] = field(default_factory=dict)
 
     @property
     def heading(self) -> str:
@@ -105,19 +105,19 @@ class Board:
         return self.clock.monotonic() - self.since_s
 
     @property
-    def doing(self) -> str:
+    def activity(self) -> str:
         """The phase's title, or, after its last step, a note that only the barrier remains to be checked."""
         lines = tuple(self.lines.values())
         all_finished = lines and all(line.took_s is not None for line in lines)
         return "all steps have ended; checking every host" if all_finished else self.title
 
-    def begin(self, name: str, title: str, hosts: Sequence[str]) -> None:
+    def start_phase(self, name: str, title: str, hosts: Sequence[str]) -> None:
         """Start a new phase, with an empty line for each host."""
         now_s = self.clock.monotonic()
-        self.phase_name, self.title, self.since_s, self.barrier = name, printable(title), now_s, {}
-        self.lines = {host: Line(host, now_s) for host in hosts}
+        self.phase_name, self.title, self.since_s, self.barrier_reasons = name, printable(title), now_s, {}
+        self.lines = {host: HostStatusLine(host, now_s) for host in hosts}
 
-    def record_step(self, host: str, step: str, state: str, detail: str) -> Line:
+    def record_step(self, host: str, step: str, state: str, detail: str) -> HostStatusLine:
         """Record the state of a step on the host's line, and return the line.
 
         A step keeps its start time across changes of its state.
@@ -125,13 +125,13 @@ class Board:
         name, now_s = step.partition("/")[0], self.clock.monotonic()
         line = self.lines.get(host)
         if line is None or line.step != name:
-            line = self.lines[host] = Line(host, now_s, name)
+            line = self.lines[host] = HostStatusLine(host, now_s, name)
         line.state, line.detail = state, printable(detail)
-        if not line.under_way:
-            line.took_s, line.move = now_s - line.since_s, None
+        if not line.in_progress:
+            line.took_s, line.transfer = now_s - line.since_s, None
         return line
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> Move:
+    def record_transfer(self, host: str, done_bytes: int, total_bytes: int) -> TransferMeter:
         """Record the progress of a transfer on the host's line, and return that progress.
 
         A transfer that is not part of a step finishes with its last byte.
@@ -139,15 +139,15 @@ class Board:
         now_s = self.clock.monotonic()
         line = self.lines.get(host)
         if line is None or line.state == COPIED:
-            line = self.lines[host] = Line(host, now_s, state=ACTING)
-        if line.move is None or line.move.total_bytes != total_bytes:
-            line.move = Move(done_bytes, now_s, done_bytes, total_bytes)
-        line.move.done_bytes = done_bytes
-        transfer = line.move
+            line = self.lines[host] = HostStatusLine(host, now_s, state=ACTING)
+        if line.transfer is None or line.transfer.total_bytes != total_bytes:
+            line.transfer = TransferMeter(done_bytes, now_s, done_bytes, total_bytes)
+        line.transfer.done_bytes = done_bytes
+        transfer = line.transfer
         if line.state == ACTING and not line.step and done_bytes >= total_bytes:
-            line.state, line.took_s, line.move = COPIED, now_s - line.since_s, None
+            line.state, line.took_s, line.transfer = COPIED, now_s - line.since_s, None
         return transfer
 
-    def waiting(self, reasons: dict[str, str]) -> None:
+    def record_barrier_reasons(self, reasons: dict[str, str]) -> None:
         """Record why the phase's barrier is still waiting for each host."""
-        self.barrier = {host: printable(reason) for host, reason in reasons.items()}
+        self.barrier_reasons = {host: printable(reason) for host, reason in reasons.items()}

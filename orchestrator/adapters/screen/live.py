@@ -12,18 +12,18 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from orchestrator.adapters.screen.board import ACTING, ALREADY, FAILED, WAITING, Board, Line
+from orchestrator.adapters.screen.board import ACTING, ALREADY_DONE, FAILED, WAITING, HostStatusLine, ProgressBoard
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import format_duration, printable
 from orchestrator.ports import Clock
 
 REFRESHES_PER_S = 8
-ALL_LINES_UP_TO = 20
+MAX_HOSTS_IN_FULL_VIEW = 20
 """With up to this many hosts, every host has a line on the screen."""
-LINES_OF_MANY = 10
+SHORT_VIEW_LINES = 10
 """With more hosts, only this many lines are shown: failed hosts first, then those that have been busy the longest."""
 
-_STYLES = {ACTING: "cyan", WAITING: "yellow", FAILED: "bold red", ALREADY: "dim", "done": "green"}
+_STYLES = {ACTING: "cyan", WAITING: "yellow", FAILED: "bold red", ALREADY_DONE: "dim", "done": "green"}
 
 
 class LiveReporter:
@@ -38,7 +38,7 @@ class LiveReporter:
         self._console = console
         self._clock = clock
         self._verbose = verbose
-        self._board = Board(clock, phases)
+        self._board = ProgressBoard(clock, phases)
         self._started_at_s = clock.monotonic()
         self._live: Live | None = None
 
@@ -68,7 +68,7 @@ class LiveReporter:
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
         """Print the end of the previous phase, and show the new one."""
         self._print_phase_end("done")
-        self._board.begin(name, title, hosts)
+        self._board.start_phase(name, title, hosts)
         self._show()
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
@@ -77,12 +77,12 @@ class LiveReporter:
         if state == FAILED:
             took = format_duration(line.took_s or 0)
             self._print(Text(f"{host} {line.step} failed ({took}): {line.detail}", style=_STYLES[FAILED]))
-        elif self._verbose and not line.under_way:
+        elif self._verbose and not line.in_progress:
             self._print(Text(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", style="dim"))
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Show how much of a file the host has received."""
-        self._board.moved(host, done_bytes, total_bytes)
+        self._board.record_transfer(host, done_bytes, total_bytes)
         if self._board.phase_name or done_bytes < total_bytes:
             self._show()
         else:
@@ -90,7 +90,7 @@ class LiveReporter:
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
         """Show why the phase's barrier is still waiting for each host."""
-        self._board.waiting(reasons)
+        self._board.record_barrier_reasons(reasons)
 
     def note(self, text: str) -> None:
         """Log a note, and print it as a permanent line."""
@@ -102,19 +102,19 @@ class LiveReporter:
         """Return the live display: the phase, then one line per host. rich calls this from its own thread."""
         board, now_s = self._board, self._clock.monotonic()
         lines = tuple(board.lines.values())
-        shown = lines if len(lines) <= ALL_LINES_UP_TO else _most_relevant(lines)[:LINES_OF_MANY]
+        shown = lines if len(lines) <= MAX_HOSTS_IN_FULL_VIEW else _most_relevant(lines)[:SHORT_VIEW_LINES]
         table = Table.grid(padding=(0, 2))
         table.width = self._console.width - len("^C")  # an echoed ^C after a full line would shift the display
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, ratio=1, overflow="ellipsis")
         table.add_column(no_wrap=True, justify="right")
-        barrier_reasons = dict(board.barrier)
+        barrier_reasons = dict(board.barrier_reasons)
         for line in shown:
-            reason = "" if line.under_way else barrier_reasons.pop(line.host, "")
+            reason = "" if line.in_progress else barrier_reasons.pop(line.host, "")
             elapsed = format_duration(line.elapsed_s(now_s)) if line.state else ""
             table.add_row(line.host, line.step, _status_text(line, reason, now_s), elapsed)
-        for host, reason in list(barrier_reasons.items())[:LINES_OF_MANY]:
+        for host, reason in list(barrier_reasons.items())[:SHORT_VIEW_LINES]:
             table.add_row(host, "", Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
         return Group(self._heading(now_s), table, *_hidden_hosts_summary(lines, shown))
 
@@ -125,7 +125,7 @@ class LiveReporter:
         heading = Text(no_wrap=True, overflow="ellipsis")
         heading.append(self._board.heading, style="bold")
         heading.append(f"  {format_duration(self._board.elapsed_s)} of {total}  ", style="dim")
-        return heading.append(self._board.doing)
+        return heading.append(self._board.activity)
 
     def _print_phase_end(self, result: str) -> None:
         if self._board.phase_name:
@@ -158,28 +158,28 @@ class LiveReporter:
             self._console.print(text, soft_wrap=True)
 
 
-def _status_text(line: Line, barrier_reason: str, now_s: float) -> Text:
+def _status_text(line: HostStatusLine, barrier_reason: str, now_s: float) -> Text:
     if barrier_reason:
         return Text(f"waiting: {barrier_reason}", style=_STYLES[WAITING])
-    if line.move:
-        return Text(line.move.words(now_s), style=_STYLES[ACTING])
+    if line.transfer:
+        return Text(line.transfer.describe(now_s), style=_STYLES[ACTING])
     text = line.detail if line.state == ACTING and line.detail else line.state
     if line.state in (WAITING, FAILED) and line.detail:
         text = f"{line.state}: {line.detail}"
     return Text(text, style=_STYLES.get(line.state, ""))
 
 
-def _most_relevant(lines: Sequence[Line]) -> tuple[Line, ...]:
+def _most_relevant(lines: Sequence[HostStatusLine]) -> tuple[HostStatusLine, ...]:
     """Return the lines of the failed hosts, followed by those of the busy hosts, longest-running first."""
-    relevant = (line for line in lines if line.under_way or line.state == FAILED)
+    relevant = (line for line in lines if line.in_progress or line.state == FAILED)
     return tuple(sorted(relevant, key=lambda line: (line.state != FAILED, line.since_s)))
 
 
-def _hidden_hosts_summary(lines: Sequence[Line], shown: Sequence[Line]) -> tuple[Text, ...]:
+def _hidden_hosts_summary(lines: Sequence[HostStatusLine], shown: Sequence[HostStatusLine]) -> tuple[Text, ...]:
     if len(shown) == len(lines):
         return ()
     finished = sum(1 for line in lines if line.took_s is not None)
     failed = sum(1 for line in lines if line.state == FAILED)
-    busy = sum(1 for line in lines if line.under_way)
+    busy = sum(1 for line in lines if line.in_progress)
     summary = f"{finished} of {len(lines)} hosts done, {failed} of them failed; {busy} running"
     return (Text(f"{summary}; {len(lines) - len(shown)} not shown", style="dim"),)

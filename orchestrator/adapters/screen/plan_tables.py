@@ -10,25 +10,25 @@ from rich.rule import Rule
 from rich.text import Text
 
 from orchestrator.adapters.screen.check_tables import print_finding_rows
-from orchestrator.adapters.screen.pieces import (
-    WIDEST,
-    heading,
+from orchestrator.adapters.screen.layout import (
+    MAX_COLUMN_WIDTH,
     print_columns,
+    print_heading,
     print_labelled,
-    print_next,
+    print_next_command,
 )
-from orchestrator.core.model.cost import Change, Cost, ResourceCost
+from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.report import plan as render
 from orchestrator.core.report import steps as step_words
-from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, every_object
+from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, object_change_lines
 from orchestrator.core.runs.phases import point_of_no_return
 
-WIDEST_RULE = 120
+MAX_RULE_WIDTH = 120
 """The maximum width of the horizontal line that marks the point of no return."""
-LEAST_STEP = 40
+MIN_STEP_TEXT_WIDTH = 40
 """A step's description is printed beside the host and step names only if this many columns remain for it."""
-_CHANGE_STYLES = {Change.CREATED: "red", Change.CHANGED: "yellow", Change.DELETED: "green"}
+_CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", ChangeKind.DELETED: "green"}
 
 
 def print_plan(
@@ -37,8 +37,8 @@ def print_plan(
     *,
     verbose: int = 0,
     brief: bool = False,
-    next_step: str = "",
-    rows: Sequence[ResourceCost] = (),
+    next_command: str = "",
+    resource_costs: Sequence[ResourceCost] = (),
 ) -> None:
     """Print what the plan would do, most important parts first, and end with ``next_command``, which runs it.
 
@@ -50,29 +50,29 @@ def print_plan(
         next_command: The command that runs the plan, if any.
         resource_costs: If given, list every changed object of these resources instead of a summary.
     """
-    console.print(Text(f"{render.TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
-    print_labelled(console, (*render.subject(plan), *render.summary(plan)))
+    console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
+    print_labelled(console, (*render.subject_lines(plan), *render.summary_lines(plan)))
     if plan.findings:
-        heading(console, "What the checks found")
+        print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)
-    if plan.cost and (rows or not brief):
-        _print_cost(console, plan.cost, rows)
-    if consequences := render.consequences(plan, brief=brief):
-        heading(console, "Before you confirm")
+    if plan.cost and (resource_costs or not brief):
+        _print_cost(console, plan.cost, resource_costs)
+    if consequences := render.consequence_lines(plan, brief=brief):
+        print_heading(console, "Before you confirm")
         print_labelled(console, consequences)
-    heading(console, "What happens")
+    print_heading(console, "What happens")
     if brief:
         _print_phase_titles(console, plan)
     else:
         _print_phases(console, plan, verbose)
-        heading(console, "Run identity and proof")
-        print_labelled(console, render.identity(plan))
+        print_heading(console, "Run identity and proof")
+        print_labelled(console, render.identity_lines(plan))
     if verbose > 1:
         _print_scripts(console, plan)
     console.print()
-    console.print(Text(render.footer(plan), style="bold"))
-    if next_step:
-        print_next(console, next_step)
+    console.print(Text(render.plan_footer(plan), style="bold"))
+    if next_command:
+        print_next_command(console, next_command)
 
 
 def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
@@ -81,7 +81,7 @@ def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
         if phase is no_return:
             console.print()
             _print_no_return(console)
-            console.print(Padding(Text(render.AFTER_NO_RETURN), (0, 0, 0, 2)))
+            console.print(Padding(Text(render.NO_RETURN_NOTE), (0, 0, 0, 2)))
         _print_phase(console, plan, phase, verbose)
 
 
@@ -89,23 +89,23 @@ def _print_phase_titles(console: Console, plan: Plan) -> None:
     """Print one line for each phase."""
     no_return = point_of_no_return(plan) if plan.snapshot else None
     no_return_index = plan.phases.index(no_return) if no_return else len(plan.phases)
-    width = max(len(render.heading(plan, phase)) for phase in plan.phases)
+    width = max(len(render.phase_heading(plan, phase)) for phase in plan.phases)
     for phases in (plan.phases[:no_return_index], plan.phases[no_return_index:]):
         if phases and phases[0] is no_return:
             _print_no_return(console)
-        print_columns(console, [(render.heading(plan, phase), phase.title) for phase in phases], (width,))
+        print_columns(console, [(render.phase_heading(plan, phase), phase.title) for phase in phases], (width,))
 
 
 def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceCost]) -> None:
     """Print the changes since the snapshot like a diff, with one line per object if ``resource_costs`` is given."""
-    heading(console, "What it costs")
+    print_heading(console, "What it costs")
     print_labelled(console, cost_lines(cost))
-    for change in Change:
+    for change in ChangeKind:
         if not cost.total(change):
             continue
         console.print(Padding(Text(change_heading(cost, change), style=_CHANGE_STYLES[change]), (0, 0, 0, 2)))
         if resource_costs:
-            for line in every_object(resource_costs, change):
+            for line in object_change_lines(resource_costs, change):
                 console.print(Text(f"    {line}"), soft_wrap=True)
             continue
         changed = change_rows(cost, change)
@@ -114,15 +114,17 @@ def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceC
 
 
 def _print_no_return(console: Console) -> None:
-    console.print(Rule(Text(render.NO_RETURN, style="bold red"), style="red"), width=min(console.width, WIDEST_RULE))
+    console.print(
+        Rule(Text(render.NO_RETURN_LABEL, style="bold red"), style="red"), width=min(console.width, MAX_RULE_WIDTH)
+    )
 
 
 def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int) -> None:
     console.print()
-    print_columns(console, [(Text(render.heading(plan, phase), "bold"), phase.title)], indent=0)
+    print_columns(console, [(Text(render.phase_heading(plan, phase), "bold"), phase.title)], indent=0)
     widths = _column_widths(plan)
-    steps = [(render.hosts_words(plan, row.hosts), row.name, row.what) for row in step_words.rows(plan, phase)]
-    if console.width - sum(widths) < LEAST_STEP:
+    steps = [(render.describe_hosts(plan, row.hosts), row.name, row.title) for row in step_words.step_rows(plan, phase)]
+    if console.width - sum(widths) < MIN_STEP_TEXT_WIDTH:
         print_columns(
             console,
             [row for hosts, name, description in steps for row in ((hosts, name), ("", description))],
@@ -130,7 +132,7 @@ def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int) -> No
         )
     else:
         print_columns(console, steps, widths)
-    conditions = step_words.conditions(plan, phase)
+    conditions = step_words.condition_lines(plan, phase)
     print_columns(console, [(Text(label, "dim"), Text(text, "dim")) for label, text in conditions], widths[:1])
     if verbose:
         _print_commands(console, plan, phase)
@@ -138,18 +140,18 @@ def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int) -> No
 
 def _column_widths(plan: Plan) -> tuple[int, int]:
     """Return the widths of the host and step columns, so that they align in all phases."""
-    rows = [row for phase in plan.phases for row in step_words.rows(plan, phase)]
-    hosts_width = max((len(render.hosts_words(plan, row.hosts)) for row in rows), default=0)
-    return min(hosts_width, WIDEST), min(max((len(row.name) for row in rows), default=0), WIDEST)
+    rows = [row for phase in plan.phases for row in step_words.step_rows(plan, phase)]
+    hosts_width = max((len(render.describe_hosts(plan, row.hosts)) for row in rows), default=0)
+    return min(hosts_width, MAX_COLUMN_WIDTH), min(max((len(row.name) for row in rows), default=0), MAX_COLUMN_WIDTH)
 
 
 def _print_commands(console: Console, plan: Plan, phase: Phase) -> None:
     """Print each command on one unwrapped line, so that it can be copied."""
-    for verb, hosts, command in step_words.commands(plan, phase):
+    for verb, hosts, command in step_words.command_rows(plan, phase):
         console.print(Text(f"    {verb:4} {hosts}: {command}", style="dim"), soft_wrap=True)
 
 
 def _print_scripts(console: Console, plan: Plan) -> None:
     for name, text in plan.files.items():
-        heading(console, name)
+        print_heading(console, name)
         console.print(Text(text.rstrip("\n")), soft_wrap=True)

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from orchestrator.adapters.screen.plain import PlainReporter
     from orchestrator.ports import Clock
 
-UNWRAPPED = 20_000
+UNWRAPPED_WIDTH = 20_000
 """The width in characters of a console that is not a terminal, so that a path or a hash in a log is never split."""
 _TRAILING_SPACES = re.compile(r" +((?:\x1b\[[0-9;]*m)*)(?=\n|$)")
 
@@ -47,7 +47,7 @@ def make_console(stream: TextIO) -> Console:
     literal_options = {"markup": False, "emoji": False, "highlight": False}
     if stream.isatty():
         return Console(file=stream, **literal_options)  # type: ignore[arg-type]
-    return Console(file=_TrimmingStream(stream), width=UNWRAPPED, height=25, **literal_options)  # type: ignore[arg-type]
+    return Console(file=_TrimmingStream(stream), width=UNWRAPPED_WIDTH, height=25, **literal_options)  # type: ignore[arg-type]
 
 
 class QuietReporter:
@@ -84,12 +84,12 @@ class QuietReporter:
         logging.getLogger(__name__).info("%s", text)
 
 
-def stdout() -> Console:
+def stdout_console() -> Console:
     """Return the console for results."""
     return make_console(sys.stdout)
 
 
-def stderr() -> Console:
+def stderr_console() -> Console:
     """Return the console for progress and failures."""
     return make_console(sys.stderr)
 
@@ -111,7 +111,7 @@ def make_reporter(
         return QuietReporter()
     from orchestrator.adapters.clock import SystemClock
 
-    console = stderr()
+    console = stderr_console()
     clock = SystemClock() if clock is None else clock
     is_terminal = sys.stderr.isatty() if stderr_is_terminal is None else stderr_is_terminal
     if is_terminal and not console.is_dumb_terminal:

@@ -6,7 +6,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from orchestrator.adapters.screen.pieces import heading, print_labelled
+from orchestrator.adapters.screen.layout import print_heading, print_labelled
 from orchestrator.core.backups.inspection import (
     Inspection,
     etcd_lines,
@@ -18,22 +18,22 @@ from orchestrator.core.text import printable
 from orchestrator.etcd.verify import Verification
 
 
-def print_verification(console: Console, found: Verification) -> None:
+def print_verification(console: Console, verification: Verification) -> None:
     """Print whether the snapshot is intact, followed by the kind and location of any damage."""
-    print_labelled(console, verification_lines(found), indent=0)
+    print_labelled(console, verification_lines(verification), indent=0)
 
 
-def print_inspection(console: Console, found: Inspection, now_s: float) -> None:
+def print_inspection(console: Console, inspection: Inspection, now_s: float) -> None:
     """Print the snapshot's etcd statistics, followed by the Kubernetes objects that it contains."""
-    print_labelled(console, tuple((name, printable(text)) for name, text in etcd_lines(found)), indent=0)
-    lines = kubernetes_lines(found, now_s)
+    print_labelled(console, tuple((name, printable(text)) for name, text in etcd_lines(inspection)), indent=0)
+    lines = kubernetes_lines(inspection, now_s)
     if not lines:
         return
-    heading(console, "Kubernetes")
+    print_heading(console, "Kubernetes")
     print_labelled(console, tuple((name, printable(text)) for name, text in lines))
-    heading(console, "Objects")
+    print_heading(console, "Objects")
     table = Table.grid(padding=(0, 2))
     table.add_column(justify="right")
-    for number, resource, namespaces in resource_rows(found.contents):
+    for number, resource, namespaces in resource_rows(inspection.contents):
         table.add_row(Text(f"  {number:,}"), Text(printable(resource)), Text(printable(namespaces), style="dim"))
     console.print(table)

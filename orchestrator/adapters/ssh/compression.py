@@ -19,26 +19,26 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from orchestrator.adapters.zstandard import zstd
-from orchestrator.core.transfer.relay import Packing
+from orchestrator.core.transfer.relay import TransferCompression
 from orchestrator.ports import PushSource
 
 FRAME_BYTES = 1024 * 1024
 """How much of the file goes into one frame."""
-LEVEL = 1
+COMPRESSION_LEVEL = 1
 """The compression level for zstd and gzip. On etcd's data, a higher level takes twice as long and saves only 1 %."""
 _ZSTD_OPTIONS: dict[int, int] = {
-    zstd.CompressionParameter.compression_level: LEVEL,
+    zstd.CompressionParameter.compression_level: COMPRESSION_LEVEL,
     zstd.CompressionParameter.checksum_flag: 1,
 }
 BUFFERED_BYTES = 16 * 1024 * 1024
 """Buffers along the route absorb about this many bytes, so the link's speed is measured only after them."""
 WINDOW_BYTES = 32 * 1024 * 1024
 """The throughput is measured over windows of this many uncompressed bytes."""
-IDLE = 0.2
+MIN_LINK_WAIT_FRACTION = 0.2
 """If frames wait for the link for less than this fraction of the time, the compressor is the bottleneck."""
-WORTH = 1.25
+MIN_SPEEDUP = 1.25
 """Compression stays off only if sending uncompressed frames is this many times as fast."""
-TRY_AGAIN = 16
+WINDOWS_PER_TRIAL = 16
 """The throughput with and without compression is compared again after this many windows."""
 _THREAD_COUNT = min(os.cpu_count() or 1, 4)
 """More threads than CPUs would only compete with the event loop and delay it."""
@@ -46,7 +46,7 @@ _BLOCK_BYTES = 128 * 1024
 _thread_state = threading.local()
 
 
-class Limit:
+class BandwidthLimit:
     """A limit on the combined bandwidth of all streams that the laptop sends. A rate of 0 means no limit."""
 
     def __init__(self, bytes_per_s: float) -> None:
@@ -63,7 +63,7 @@ class Limit:
 
 
 @dataclass(slots=True)
-class Pace:
+class CompressionTuner:
     """Measures the throughput of one stream and decides whether to compress its frames.
 
     Compression is turned off only if the compressor is the bottleneck, and stays off only if a trial without
@@ -74,7 +74,7 @@ class Pace:
         wire_bytes: The number of bytes sent over the network so far.
     """
 
-    stores: bool = False
+    skip_compression: bool = False
     wire_bytes: int = 0
     _raw_bytes: int = 0
     _window_start_s: float = 0.0
@@ -82,7 +82,7 @@ class Pace:
     _window_count: int = 0
     _compressed_rate: float = 0.0
 
-    def sent(self, wire_bytes: int, raw_bytes: int, waited_s: float, now_s: float) -> None:
+    def record_frame(self, wire_bytes: int, raw_bytes: int, waited_s: float, now_s: float) -> None:
         """Record a frame that was sent.
 
         ``wire_bytes`` and ``raw_bytes`` are the frame's sizes after and before compression. ``waited_s`` is how long
@@ -104,28 +104,36 @@ class Pace:
 
     def _choose_mode(self, rate: float, wait_fraction: float) -> None:
         self._window_count += 1
-        if self.stores:
-            self.stores = rate > WORTH * self._compressed_rate and self._window_count % TRY_AGAIN != 0
+        if self.skip_compression:
+            self.skip_compression = (
+                rate > MIN_SPEEDUP * self._compressed_rate and self._window_count % WINDOWS_PER_TRIAL != 0
+            )
         else:
             self._compressed_rate = rate
-            self.stores = wait_fraction < IDLE and self._window_count % TRY_AGAIN == 1
+            self.skip_compression = (
+                wait_fraction < MIN_LINK_WAIT_FRACTION and self._window_count % WINDOWS_PER_TRIAL == 1
+            )
 
 
-async def packed(source: PushSource, offset: int, packing: Packing, pace: Pace) -> AsyncIterator[tuple[bytes, int]]:
+async def compressed_frames(
+    source: PushSource, offset: int, compression: TransferCompression, tuner: CompressionTuner
+) -> AsyncIterator[tuple[bytes, int]]:
     """Yield the source's bytes from ``offset`` on as pairs of a compressed frame and its uncompressed size.
 
     While one frame is being sent, each thread compresses one of the following frames.
     """
-    if packing is Packing.NONE:
+    if compression is TransferCompression.NONE:
         async for chunk in source.chunks(offset):
             yield chunk, len(chunk)
         return
-    encode_frame = _zstd_frame if packing is Packing.ZSTD else _gzip_frame
+    encode_frame = _zstd_frame if compression is TransferCompression.ZSTD else _gzip_frame
     pending: deque[tuple[asyncio.Future[bytes], int]] = deque()
     threads = ThreadPoolExecutor(_THREAD_COUNT, "packer")
     try:
         async for frame in _read_frames(source, offset):
-            future = asyncio.get_running_loop().run_in_executor(threads, encode_frame, frame, not pace.stores)
+            future = asyncio.get_running_loop().run_in_executor(
+                threads, encode_frame, frame, not tuner.skip_compression
+            )
             pending.append((future, len(frame)))
             if len(pending) > _THREAD_COUNT:
                 future, raw_bytes = pending.popleft()
@@ -170,5 +178,5 @@ def _uncompressed_zstd_frame(frame: bytes) -> bytes:
 
 
 def _gzip_frame(frame: bytes, compress: bool) -> bytes:
-    compressor = zlib.compressobj(LEVEL if compress else 0, zlib.DEFLATED, 16 + zlib.MAX_WBITS)
+    compressor = zlib.compressobj(COMPRESSION_LEVEL if compress else 0, zlib.DEFLATED, 16 + zlib.MAX_WBITS)
     return compressor.compress(frame) + compressor.flush()

@@ -64,7 +64,7 @@ def read_config(
     return settings
 
 
-def from_words(address: str, options: Iterable[tuple[str, list[str]]]) -> SSHClientConfig:
+def settings_from_options(address: str, options: Iterable[tuple[str, list[str]]]) -> SSHClientConfig:
     """Build the settings for one host from pairs of a lower-case option name and its arguments.
 
     Raises ConfigParseError.

@@ -23,10 +23,10 @@ from tenacity.stop import StopBaseT
 
 from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
-from orchestrator.adapters.ssh.proxy import Proxy
+from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.timeouts import BEAT_S, CONNECT_S, GOODBYE_S, JOIN_S, STALLED_S, UNANSWERED_S
+from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RECONNECT_S, SSH_CLOSE_S, STALLED_S
 
 log = logging.getLogger(__name__)
 
@@ -51,29 +51,29 @@ class Timeouts:
 
     connect_timeout_s: float = CONNECT_S
     connect_tries: int = 3
-    unanswered_s: float = UNANSWERED_S
-    keepalive_s: float = BEAT_S
-    heartbeat_s: float = BEAT_S
-    join_s: int = JOIN_S
-    stalled_s: float = STALLED_S
+    reconnect_s: float = RECONNECT_S
+    keepalive_s: float = HEARTBEAT_S
+    heartbeat_s: float = HEARTBEAT_S
+    join_s: int = ACTION_POLL_S
+    stall_s: float = STALLED_S
     factor: float = 1.0
 
     @classmethod
-    def longer_by(cls, factor: float) -> Timeouts:
+    def scaled_by(cls, factor: float) -> Timeouts:
         """Return the default timeouts multiplied by ``factor``, for slow hosts.
 
         The factor also applies to the timeout of every command.
         """
         return cls(
             connect_timeout_s=factor * CONNECT_S,
-            unanswered_s=factor * UNANSWERED_S,
-            keepalive_s=factor * BEAT_S,
-            stalled_s=factor * STALLED_S,
+            reconnect_s=factor * RECONNECT_S,
+            keepalive_s=factor * HEARTBEAT_S,
+            stall_s=factor * STALLED_S,
             factor=factor,
         )
 
 
-class NoAnswerError(Exception):
+class SshError(Exception):
     """A command could not be run on a host, or its output did not arrive.
 
     This error never leaves the SSH adapter: the methods that implement the ports convert it to a return value.
@@ -84,14 +84,14 @@ class NoAnswerError(Exception):
         self.failure = failure
         self.detail = detail
 
-    def output(self) -> Output:
+    def to_output(self) -> Output:
         """Return this failure as the output of a command that has no exit code."""
         return Output(None, failure=self.failure, detail=self.detail)
 
 
 def is_worth_retrying(error: BaseException) -> bool:
     """Return whether a retry can help. A broken network may recover, but a refused login stays refused."""
-    return isinstance(error, NoAnswerError) and error.failure is Failure.UNREACHABLE
+    return isinstance(error, SshError) and error.failure is Failure.UNREACHABLE
 
 
 class Connection:
@@ -103,34 +103,34 @@ class Connection:
         login: The name of the user who is logged in.
     """
 
-    def __init__(self, endpoint: Endpoint, via: Connection | None, patience: Timeouts) -> None:
+    def __init__(self, endpoint: Endpoint, via: Connection | None, timeouts: Timeouts) -> None:
         self.endpoint = endpoint
         self.host_key = ""
         self.public_key = ""
         self.login = ""
         self._via = via
-        self._timeouts = patience
+        self._timeouts = timeouts
         self._lock = asyncio.Lock()
         self._connection: asyncssh.SSHClientConnection | None = None
-        self._proxy: Proxy | None = None
+        self._proxy: ProxyProcess | None = None
 
     async def open(self) -> None:
         """Connect for the first time, and retry a few times if the host is unreachable. Raises SshError."""
-        await self._retrying(stop_after_attempt(self._timeouts.connect_tries))(self.connection)
+        await self._retrying(stop_after_attempt(self._timeouts.connect_tries))(self.ensure_connected)
 
     async def reopen(self) -> None:
         """Reconnect to a host that was reachable before, and retry for up to ``reconnect_s``. Raises SshError."""
-        await self._retrying(stop_after_delay(self._timeouts.unanswered_s))(self.connection)
+        await self._retrying(stop_after_delay(self._timeouts.reconnect_s))(self.ensure_connected)
 
     def _retrying(self, stop: StopBaseT) -> AsyncRetrying:
         wait = wait_random_exponential(0.2, max=3)
         return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
 
-    def another(self) -> Connection:
+    def clone(self) -> Connection:
         """Return a new, unopened connection to the same endpoint, for a host that limits sessions per connection."""
         return Connection(self.endpoint, self._via, self._timeouts)
 
-    async def connection(self) -> asyncssh.SSHClientConnection:
+    async def ensure_connected(self) -> asyncssh.SSHClientConnection:
         """Return the open asyncssh connection. If there is none, try once to open it. Raises SshError."""
         async with self._lock:
             if self._connection is None or self._connection.is_closed():
@@ -156,7 +156,7 @@ class Connection:
             proxy, self._proxy = self._proxy, None
             connection.close()
             try:
-                async with asyncio.timeout(GOODBYE_S):
+                async with asyncio.timeout(SSH_CLOSE_S):
                     await connection.wait_closed()
             except TimeoutError:
                 connection.abort()
@@ -165,25 +165,25 @@ class Connection:
                     proxy.stop()
 
     async def _connect(self) -> asyncssh.SSHClientConnection:
-        tunnel = await self._via.connection() if self._via else None
+        tunnel = await self._via.ensure_connected() if self._via else None
         check = HostKeyCheck(self.endpoint)
         self._stop_proxy()
         with contextlib.ExitStack() as on_failure:
             proxy = None
             try:
                 if self.endpoint.proxy_command:
-                    proxy = Proxy(self.endpoint.proxy_command)
+                    proxy = ProxyProcess(self.endpoint.proxy_command)
                     on_failure.callback(proxy.stop)
                 connection = await self._login(check, tunnel, proxy)
             except (asyncssh.Error, OSError, ValueError) as error:
-                failure, reason = _reason(error, check)
-                if check.is_new:
-                    self.host_key = fingerprint(check.shown) if check.shown else ""
+                failure, reason = _classify_login_error(error, check)
+                if check.is_unknown_host:
+                    self.host_key = fingerprint(check.presented_key) if check.presented_key else ""
                 if failure is Failure.LOGIN:
                     reason += _key_problem_hint(self.endpoint)
                 if failure is Failure.UNREACHABLE and proxy:
-                    reason = await proxy.explain(reason)
-                raise NoAnswerError(failure, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
+                    reason = await proxy.explain_failure(reason)
+                raise SshError(failure, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
             on_failure.pop_all()
         self._proxy = proxy
         self.login = connection.get_extra_info("username", "")
@@ -193,7 +193,7 @@ class Connection:
         return connection
 
     async def _login(
-        self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None, proxy: Proxy | None
+        self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None, proxy: ProxyProcess | None
     ) -> asyncssh.SSHClientConnection:
         endpoint, timeouts = self.endpoint, self._timeouts
         settings = asyncssh.SSHClientConnectionOptions(config=None, client_keys=None)
@@ -212,7 +212,7 @@ class Connection:
                 client_factory=lambda: check,
                 options=settings,
                 config=None,
-                known_hosts=check.known,
+                known_hosts=check.known_hosts,
                 server_host_key_algs=check.algorithms,
                 encryption_algs=() if endpoint.ciphers else _CIPHERS,  # an argument would override the ssh_config
                 tunnel=tunnel,
@@ -236,7 +236,7 @@ class Connection:
             )
 
 
-def _reason(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
+def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
     """Return the kind of failure and a message for a failed login.
 
     asyncssh's error classes overlap, so the most specific cases are tested first.
@@ -245,11 +245,11 @@ def _reason(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
     if isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in text:
         return Failure.HOST_KEY, "host key revoked: a known_hosts file marks the key, or its CA, as @revoked"
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
-        return Failure.HOST_KEY, check.refusal()
+        return Failure.HOST_KEY, check.untrusted_key_message()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
-        return Failure.HOST_KEY, check.refusal()
-    if isinstance(error, asyncssh.PermissionDenied) and check.wants:
-        return Failure.LOGIN, f"login refused: {check.second_factor()}"
+        return Failure.HOST_KEY, check.untrusted_key_message()
+    if isinstance(error, asyncssh.PermissionDenied) and check.required_auth_method:
+        return Failure.LOGIN, f"login refused: {check.second_factor_message()}"
     if isinstance(error, asyncssh.PermissionDenied | asyncssh.KeyImportError | asyncssh.KeyEncryptionError):
         return Failure.LOGIN, f"login refused: {text}"
     if "too many authentication failures" in text.lower():

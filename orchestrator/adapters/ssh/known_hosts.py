@@ -50,9 +50,9 @@ class HostKeyCheck(asyncssh.SSHClient):
         self._endpoint = endpoint
         self._pins = frozenset(_pin_fingerprint(pin) for pin in endpoint.pins)
         self._address = ""
-        self.shown: asyncssh.SSHKey | None = None
-        self.wants = ""
-        self.known = _read(() if self._pins else endpoint.known_hosts)
+        self.presented_key: asyncssh.SSHKey | None = None
+        self.required_auth_method = ""
+        self.known_hosts = _read_known_hosts(() if self._pins else endpoint.known_hosts)
 
     @property
     def algorithms(self) -> tuple[str, ...]:
@@ -64,7 +64,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         configured = self._endpoint.host_key_algorithms
         if re.search(r"^[-+^]|[*?!]", configured):  # patterns occur only without `ssh -G`, which expands them
             return ()
-        keys, ca_keys, *_ = self.known.match(self._endpoint.known_as, "", self._port)
+        keys, ca_keys, *_ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
         certificates = get_default_certificate_algs() if ca_keys else []
         known_algorithms = [algorithm for key in keys for algorithm in key.sig_algorithms]
         preferred = [name.decode() for name in (*certificates, *known_algorithms)]
@@ -76,18 +76,18 @@ class HostKeyCheck(asyncssh.SSHClient):
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Accept a key that is in no known_hosts file only if the inventory pins it. asyncssh calls this method."""
-        self.shown, self._address = key, addr
+        self.presented_key, self._address = key, addr
         return fingerprint(key) in self._pins
 
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Reject a host certificate whose CA is in no known_hosts file. asyncssh calls this method."""
-        self.shown, self._address = key, addr
+        self.presented_key, self._address = key, addr
         return False
 
     @property
-    def is_new(self) -> bool:
+    def is_unknown_host(self) -> bool:
         """Whether the host presented a key, and neither the inventory nor a known_hosts file has a key for it."""
-        return self.shown is not None and not self._pins and not self._known_keys_by_file()
+        return self.presented_key is not None and not self._pins and not self._known_keys_by_file()
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         """Keep the connection, to look up the host's login methods later. asyncssh calls this method."""
@@ -104,20 +104,21 @@ class HostKeyCheck(asyncssh.SSHClient):
     def _record_auth_method(self, method: str) -> None:
         """Record an interactive method as required if the host does not offer public key login as an alternative."""
         if "publickey" not in self._connection.get_server_auth_methods():
-            self.wants = self.wants or method
+            self.required_auth_method = self.required_auth_method or method
 
-    def second_factor(self) -> str:
+    def second_factor_message(self) -> str:
         """Return the error message for a host that requires more than a key to log in."""
         return (
-            f"the host asks for more than a key ({self.wants}), but a run logs in many times: allow this user to log in"
+            f"the host asks for more than a key ({self.required_auth_method}), but a run logs in many "
+            "times: allow this user to log in"
             " with a key alone (sshd_config: Match User, AuthenticationMethods publickey)"
         )
 
-    def refusal(self) -> str:
+    def untrusted_key_message(self) -> str:
         """Return why the presented key is not trusted, and what the operator can do about it."""
-        if self.shown is None:
+        if self.presented_key is None:
             return "it has no host key of an accepted type"
-        presented = f"{self.shown.get_algorithm()} {fingerprint(self.shown)}"
+        presented = f"{self.presented_key.get_algorithm()} {fingerprint(self.presented_key)}"
         if self._pins:
             return f"its host key is {presented}, but the inventory has {', '.join(sorted(self._pins))}"
         files = self._known_keys_by_file()
@@ -140,7 +141,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Return the types and fingerprints of this host's keys in each known_hosts file that has any."""
         keys_by_file: dict[Path, list[str]] = {}
         for path in self._endpoint.known_hosts:
-            keys = _read((path,)).match(self._endpoint.known_as, self._address, self._port)[0]
+            keys = _read_known_hosts((path,)).match(self._endpoint.known_as, self._address, self._port)[0]
             if keys:
                 keys_by_file[path] = [f"{key.get_algorithm()} {fingerprint(key)}" for key in keys]
         return keys_by_file
@@ -187,7 +188,7 @@ def _pin_fingerprint(pin: str) -> str:
     return pin if pin.startswith("SHA256:") else fingerprint(asyncssh.import_public_key(pin))
 
 
-def _read(paths: tuple[Path, ...]) -> asyncssh.SSHKnownHosts:
+def _read_known_hosts(paths: tuple[Path, ...]) -> asyncssh.SSHKnownHosts:
     """Return the combined entries of the files. They are parsed once for all hosts, and again if a file changes."""
     return _parse_files(paths, tuple(_file_version(path) for path in paths))
 

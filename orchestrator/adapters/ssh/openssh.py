@@ -17,7 +17,7 @@ from pathlib import Path
 
 from asyncssh.config import SSHClientConfig
 
-from orchestrator.adapters.ssh.config import from_words, read_config
+from orchestrator.adapters.ssh.config import read_config, settings_from_options
 from orchestrator.core.timeouts import SSH_CONFIG_S
 from orchestrator.errors import UsageError, suggest_external
 
@@ -39,7 +39,7 @@ _OptionValues = dict[str, list[str]]
 _Lookup = tuple[tuple[str, ...], str, str | None, int | None]
 
 
-class Resolver:
+class SshConfigResolver:
     """Looks up and caches ssh_config settings. Each lookup runs once, even if many threads need the same bastion."""
 
     def __init__(self) -> None:
@@ -83,7 +83,7 @@ def _settings_from_openssh(
     configured = {
         name: values for name, values in dump.items() if name in _ALWAYS_PRINTED or values != defaults.get(name)
     }
-    return from_words(address, _relevant_options(configured))
+    return settings_from_options(address, _relevant_options(configured))
 
 
 @cache

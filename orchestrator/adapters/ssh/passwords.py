@@ -8,11 +8,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from orchestrator.adapters.ssh.connection import NoAnswerError
+from orchestrator.adapters.ssh.connection import SshError
 from orchestrator.core.model.outcome import Failure
 
 
-class WrongPasswordError(NoAnswerError):
+class WrongPasswordError(SshError):
     """A password was rejected by sudo."""
 
     def __init__(self, detail: str) -> None:
@@ -25,13 +25,13 @@ class PasswordGate:
     ``get_password`` takes a host's name and returns its password. It may prompt the operator.
     """
 
-    def __init__(self, ask: Callable[[str], Awaitable[str]]) -> None:
-        self._get_password = ask
+    def __init__(self, get_password: Callable[[str], Awaitable[str]]) -> None:
+        self._get_password = get_password
         self._lock = asyncio.Lock()
         self._accepted: set[tuple[str, str]] = set()
         self._refused_by: dict[tuple[str, str], str] = {}
 
-    async def authenticate(self, host: str, user: str, attempt: Callable[[str], Awaitable[None]]) -> None:
+    async def authenticate(self, host: str, user: str, try_password: Callable[[str], Awaitable[None]]) -> None:
         """Call ``try_password`` with the host's password, unless a host has already rejected it for this user.
 
         Other hosts wait until the first try of a new password has finished. Raises SshError.
@@ -40,15 +40,15 @@ class PasswordGate:
             password = await self._get_password(host)
             credentials = (user, password)
             if refusing_host := self._refused_by.get(credentials):
-                raise NoAnswerError(
+                raise SshError(
                     Failure.SUDO, f"{host}: the sudo password was not sent, because {refusing_host} refused it"
                 )
             if credentials not in self._accepted:
                 try:
-                    await attempt(password)
+                    await try_password(password)
                 except WrongPasswordError:
                     self._refused_by[credentials] = host
                     raise
                 self._accepted.add(credentials)
                 return
-        await attempt(password)
+        await try_password(password)

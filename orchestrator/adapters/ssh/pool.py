@@ -15,30 +15,30 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
-from orchestrator.adapters.ssh.openssh import Resolver
+from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
+from orchestrator.adapters.ssh.openssh import SshConfigResolver
 from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.ssh.remote import SshRemote
-from orchestrator.adapters.ssh.route import Endpoint, route
+from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.timeouts import CONNECT_S
 from orchestrator.ports import Connections
 
 if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.distributor import SshCarrier
+    from orchestrator.adapters.ssh.distributor import SshFileDistributor
     from orchestrator.core.transfer.relay import Relay
 
-MOST_LOGINS = 16
+MAX_CONCURRENT_LOGINS = 16
 """The limit on concurrent logins. A hardware token signs about three times a second, and a login may take 10 s."""
 
 SLOT_S = CONNECT_S / 2
 """How long one login may occupy a login slot. A host that takes longer to respond uses neither CPU nor signatures."""
 
-MOST_LOOKUPS = 8
+MAX_CONCURRENT_LOOKUPS = 8
 """The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
 
-OPEN_FILES = 10240
+OPEN_FILES_LIMIT = 10240
 """The limit on open files to request, since each host needs a few descriptors.
 
 macOS allows 256 by default, and rejects any limit above this value.
@@ -55,20 +55,20 @@ class ConnectionPool:
     def __init__(
         self,
         inventory: Inventory,
-        texts: Mapping[str, str],
+        templates: Mapping[str, str],
         sudo_password: Callable[[str], Awaitable[str]] | None,
         *,
-        patience: Timeouts | None = None,
+        timeouts: Timeouts | None = None,
     ) -> None:
         self._inventory = inventory
-        self._templates = texts
+        self._templates = templates
         self._passwords = PasswordGate(sudo_password) if sudo_password else None
-        self._resolver = Resolver()
-        self._timeouts = patience or Timeouts()
+        self._resolver = SshConfigResolver()
+        self._timeouts = timeouts or Timeouts()
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
         self._connections_by_host: dict[str, Connection] = {}
         self._remotes: dict[str, SshRemote] = {}
-        self._login_slots = asyncio.Semaphore(MOST_LOGINS)
+        self._login_slots = asyncio.Semaphore(MAX_CONCURRENT_LOGINS)
 
     async def __aenter__(self) -> Self:
         _raise_open_files_limit()
@@ -97,15 +97,18 @@ class ConnectionPool:
                 for name, connection in zip(hosts, connections, strict=True)
             )
         )
-        failures = {name: error.output() for name, error in zip(hosts, errors, strict=True) if error}
+        failures = {name: error.to_output() for name, error in zip(hosts, errors, strict=True) if error}
         return Connections({name: self._remotes[name] for name in hosts if name not in failures}, failures)
 
     async def _resolve_routes(self, names: Sequence[str]) -> None:
         """Compute the routes of the hosts that use an ssh_config, concurrently in threads. Raises UsageError."""
         hosts = [host for host in map(self._inventory.host, names) if host.config != "none"]
-        loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MOST_LOOKUPS, "ssh-config")
+        loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
         try:
-            routes = (loop.run_in_executor(threads, route, host, self._inventory, self._resolver) for host in hosts)
+            routes = (
+                loop.run_in_executor(threads, resolve_host_endpoint, host, self._inventory, self._resolver)
+                for host in hosts
+            )
             for host, endpoint in zip(hosts, await asyncio.gather(*routes), strict=True):
                 self._connections_by_host.setdefault(host.name, self._endpoint_connection(endpoint))
         finally:
@@ -122,7 +125,7 @@ class ConnectionPool:
         """Return the connection to a host. It is cached, because computing the route reads the ssh_config."""
         if name not in self._connections_by_host:
             self._connections_by_host[name] = self._endpoint_connection(
-                route(self._inventory.host(name), self._inventory, self._resolver)
+                resolve_host_endpoint(self._inventory.host(name), self._inventory, self._resolver)
             )
         return self._connections_by_host[name]
 
@@ -134,12 +137,14 @@ class ConnectionPool:
         """Return the port at which the laptop reaches the host's sshd."""
         return self._host_connection(name).endpoint.port
 
-    def carrier(self, relay: Relay, bytes_per_s: float = 0) -> SshCarrier:
+    def make_distributor(self, relay: Relay, bytes_per_s: float = 0) -> SshFileDistributor:
         """Return a distributor that copies files to the connected hosts. Settle each host before sending to it."""
-        from orchestrator.adapters.ssh.compression import Limit
-        from orchestrator.adapters.ssh.distributor import SshCarrier  # most commands transfer nothing
+        from orchestrator.adapters.ssh.compression import BandwidthLimit
+        from orchestrator.adapters.ssh.distributor import SshFileDistributor  # most commands transfer nothing
 
-        return SshCarrier({name: remote.end for name, remote in self._remotes.items()}, relay, Limit(bytes_per_s))
+        return SshFileDistributor(
+            {name: remote.relay_host for name, remote in self._remotes.items()}, relay, BandwidthLimit(bytes_per_s)
+        )
 
     def _endpoint_connection(self, endpoint: Endpoint) -> Connection:
         if endpoint not in self._connections_by_endpoint:
@@ -147,18 +152,18 @@ class ConnectionPool:
             self._connections_by_endpoint[endpoint] = Connection(endpoint, via, self._timeouts)
         return self._connections_by_endpoint[endpoint]
 
-    async def _open_remote(self, host: Host, connection: Connection) -> NoAnswerError | None:
+    async def _open_remote(self, host: Host, connection: Connection) -> SshError | None:
         """Log in to a host and create its remote. Return the error if that fails."""
         authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
         shell = Shell(connection, self._timeouts, authenticate)
         try:
             await self._log_in(connection)
             if host.name not in self._remotes:
-                await shell.find_root(host.sudo)
+                await shell.detect_sudo(host.sudo)
                 if host.role is not Role.WORKER:  # these hosts are queried more than once
-                    shell.keep_ready()
+                    shell.keep_shells_ready()
                 self._remotes[host.name] = SshRemote(host, shell, self._templates)
-        except NoAnswerError as error:
+        except SshError as error:
             return error
         return None
 
@@ -176,7 +181,7 @@ class ConnectionPool:
 
 def _raise_open_files_limit() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    new_limit = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    new_limit = OPEN_FILES_LIMIT if hard == resource.RLIM_INFINITY else min(OPEN_FILES_LIMIT, hard)
     if soft != resource.RLIM_INFINITY and soft < new_limit:
         with contextlib.suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (new_limit, hard))

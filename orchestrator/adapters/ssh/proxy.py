@@ -19,7 +19,7 @@ _EXIT_TIMEOUT_S = 1.0
 _STDERR_TAIL_BYTES = 1000
 
 
-class Proxy:
+class ProxyProcess:
     """One running ProxyCommand. Raises OSError if the shell cannot be started."""
 
     def __init__(self, command: str) -> None:
@@ -56,7 +56,7 @@ class Proxy:
             raise ConnectionError("no socket was passed, despite ProxyUseFdpass")
         return socket.socket(fileno=descriptors[0])
 
-    async def explain(self, why: str) -> str:
+    async def explain_failure(self, reason: str) -> str:
         """Return the reason for a failed connection, with the command's exit status and the end of its stderr."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             await asyncio.to_thread(self._process.wait, _EXIT_TIMEOUT_S)
@@ -65,8 +65,8 @@ class Proxy:
         printable = "".join(char if char.isprintable() else " " for char in tail.decode("utf-8", "replace"))
         stderr = " ".join(printable.split())
         if code := self._process.returncode:
-            return f"ProxyCommand failed with exit status {code}: {stderr or why}"
-        return f"{why}; ProxyCommand printed: {stderr}" if stderr else f"{why} (through a ProxyCommand)"
+            return f"ProxyCommand failed with exit status {code}: {stderr or reason}"
+        return f"{reason}; ProxyCommand printed: {stderr}" if stderr else f"{reason} (through a ProxyCommand)"
 
     def stop(self) -> None:
         """Stop the command and its children, without waiting for them."""

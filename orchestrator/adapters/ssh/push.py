@@ -14,24 +14,24 @@ from dataclasses import dataclass
 
 import asyncssh
 
-from orchestrator.adapters.source import BytesSource
-from orchestrator.adapters.ssh.command_text import call_line
-from orchestrator.adapters.ssh.connection import NoAnswerError
-from orchestrator.adapters.ssh.ready import Process
+from orchestrator.adapters.push_source import BytesSource
+from orchestrator.adapters.ssh.command_text import format_function_call
+from orchestrator.adapters.ssh.connection import SshError
+from orchestrator.adapters.ssh.ready_shells import Process
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import last_words
+from orchestrator.adapters.ssh.streams import wait_and_read_stderr
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
-from orchestrator.core.runs.markers import Part, parse_part
+from orchestrator.core.runs.markers import PartialUpload, parse_upload_state
 from orchestrator.core.timeouts import HASH_S
 from orchestrator.ports import HostReadError, Progress, PushSource
 
 log = logging.getLogger(__name__)
 
-MOST_TRIES = 8
+MAX_TRIES = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class PushTarget:
     """The destination of a push.
 
     Attributes:
@@ -42,7 +42,7 @@ class Target:
         sha256: The expected hash of the file.
     """
 
-    state: str
+    state_dir: str
     run: str
     attempt: str
     path: str
@@ -55,7 +55,7 @@ class Pusher:
     ``functions`` is the shell code that defines the functions of host.sh.
     """
 
-    def __init__(self, shell: Shell, functions: str, source: PushSource, target: Target) -> None:
+    def __init__(self, shell: Shell, functions: str, source: PushSource, target: PushTarget) -> None:
         self._shell = shell
         self._functions = functions
         self._source = source
@@ -65,24 +65,24 @@ class Pusher:
     async def push(self, progress: Progress | None) -> ActionOutcome:
         """Push the file. A failure of the target host, or of the host that has the source, is returned, not raised."""
         try:
-            if isinstance(self._source, BytesSource) and (text := self._source.short_text):
+            if isinstance(self._source, BytesSource) and (text := self._source.inline_text):
                 return await self._store_text(text)
-            for _ in range(MOST_TRIES):
+            for _ in range(MAX_TRIES):
                 outcome = await self._try_once(progress)
                 if outcome is not None:
                     return outcome
-        except NoAnswerError as error:
+        except SshError as error:
             return ActionOutcome(ActionResult.LOST, detail=error.detail)
         except HostReadError as error:
             return ActionOutcome(ActionResult.FAILED, detail=str(error))
         return ActionOutcome(
-            ActionResult.LOST, detail=f"the push of {self._target.path} was interrupted {MOST_TRIES} times"
+            ActionResult.LOST, detail=f"the push of {self._target.path} was interrupted {MAX_TRIES} times"
         )
 
     async def _store_text(self, text: str) -> ActionOutcome:
         """Write a short text file with a single call, instead of streaming it."""
         part_path = f"{self._target.path}.part.{self._target.attempt}"
-        outcome = await ask_host(self._shell, self._functions, "store", self._target, part_path, text)
+        outcome = await call_part_function(self._shell, self._functions, "store", self._target, part_path, text)
         assert isinstance(outcome, ActionOutcome)  # `store` never reports a partial file
         return outcome
 
@@ -97,49 +97,49 @@ class Pusher:
         status = await self._call_function("part", part_path)
         if isinstance(status, ActionOutcome):
             return status
-        offset = await verified(self._source, status)
+        offset = await count_verified_bytes(self._source, status)
         try:
             failure = await self._send(part_path, offset, progress)
-        except NoAnswerError as error:
+        except SshError as error:
             log.info("the push of %s was interrupted: %s", target.path, error.detail)
             return None
         if failure is not None:
             await self._call_function("drop", part_path)
             return failure
         outcome = await self._call_function("finish", part_path)
-        if isinstance(outcome, Part) or (outcome.result is ActionResult.FAILED and offset):
+        if isinstance(outcome, PartialUpload) or (outcome.result is ActionResult.FAILED and offset):
             return None
         return outcome
 
-    async def _call_function(self, function: str, part_path: str) -> Part | ActionOutcome:
-        return await ask_host(self._shell, self._functions, function, self._target, part_path)
+    async def _call_function(self, function: str, part_path: str) -> PartialUpload | ActionOutcome:
+        return await call_part_function(self._shell, self._functions, function, self._target, part_path)
 
     async def _send(self, part_path: str, offset: int, progress: Progress | None) -> ActionOutcome | None:
         """Stream the bytes from ``offset`` on. Return a failure if the host could not write them, otherwise None.
 
         Raises SshError if the stream is interrupted.
         """
-        text = f"{self._functions}\n{call_line('receive', self._target.path, part_path, offset)}"
-        async with self._shell.channel(text) as process:
+        text = f"{self._functions}\n{format_function_call('receive', self._target.path, part_path, offset)}"
+        async with self._shell.open_channel(text) as process:
             await self._stream(process, offset, progress)
             try:
                 async with asyncio.timeout(HASH_S):
-                    stderr = await last_words(process)
+                    stderr = await wait_and_read_stderr(process)
             except (asyncssh.Error, OSError) as error:
-                raise self._shell.broken(str(error)) from error
+                raise self._shell.unreachable_error(str(error)) from error
             exit_code = self._shell.exit_code(process)
         if exit_code and not stderr:
             # The receiver was killed or its partial file is gone, because a later try or attempt has taken over.
             # The next call of `part` will report that.
-            raise self._shell.broken(f"the receiver exited with status {exit_code}")
-        return failed(exit_code, stderr) if exit_code else None
+            raise self._shell.unreachable_error(f"the receiver exited with status {exit_code}")
+        return write_failure(exit_code, stderr) if exit_code else None
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
         """Write until the source is exhausted or the receiver stops reading, in which case its exit status says why."""
         async for chunk in self._source.chunks(offset):
             try:
                 process.stdin.write(chunk)
-                await self._shell.unless_stalled(process.stdin.drain())
+                await self._shell.with_stall_timeout(process.stdin.drain())
             except (asyncssh.Error, OSError):
                 return
             offset += len(chunk)
@@ -149,29 +149,29 @@ class Pusher:
             process.stdin.write_eof()
 
 
-async def ask_host(
-    shell: Shell, functions: str, function: str, target: Target, part: str, *more: str
-) -> Part | ActionOutcome:
+async def call_part_function(
+    shell: Shell, functions: str, function: str, target: PushTarget, part_path: str, *more: str
+) -> PartialUpload | ActionOutcome:
     """Call a function of host.sh that operates on a partial file: `part`, `drop`, `finish`, `store` or `adopt`.
 
     Return the size and hash of the partial file, or the outcome of the push if it is over. Raises SshError.
     """
-    arguments = (target.state, target.run, target.attempt, target.path, target.sha256, part, *more)
-    output = await shell.call(functions, function, *arguments, timeout_s=HASH_S)
+    arguments = (target.state_dir, target.run, target.attempt, target.path, target.sha256, part_path, *more)
+    output = await shell.call_function(functions, function, *arguments, timeout_s=HASH_S)
     try:
-        return parse_part(output.text)
+        return parse_upload_state(output.text)
     except ValueError:
-        return failed(output.exit_code, output.stderr)
+        return write_failure(output.exit_code, output.stderr)
 
 
-async def verified(source: PushSource, part: Part) -> int:
+async def count_verified_bytes(source: PushSource, part: PartialUpload) -> int:
     """Return the size of the partial file if it matches the start of the source, otherwise 0. Raises HostReadError."""
     if not 0 < part.size_bytes <= source.size_bytes:
         return 0
     return part.size_bytes if await source.sha256(part.size_bytes) == part.sha256 else 0
 
 
-def failed(exit_code: int | None, stderr: bytes) -> ActionOutcome:
+def write_failure(exit_code: int | None, stderr: bytes) -> ActionOutcome:
     """Return the outcome for a host that could not write the file, including the host's error message."""
     message = stderr.decode("utf-8", "replace").strip()
     reason = "the disk is full" if "No space left" in message else (message or f"exit status {exit_code}")

@@ -18,17 +18,17 @@ from dataclasses import dataclass, field, replace
 
 import asyncssh
 
-from orchestrator.adapters.ssh.command_text import WAITING, script_stdin
-from orchestrator.adapters.ssh.compression import Limit, Pace, packed
-from orchestrator.adapters.ssh.connection import NoAnswerError
-from orchestrator.adapters.ssh.push import Target, ask_host, failed
-from orchestrator.adapters.ssh.ready import Process
+from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
+from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
+from orchestrator.adapters.ssh.connection import SshError
+from orchestrator.adapters.ssh.push import PushTarget, call_part_function, write_failure
+from orchestrator.adapters.ssh.ready_shells import Process
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import last_words, reports
+from orchestrator.adapters.ssh.streams import read_lines_as_words, wait_and_read_stderr
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Failure, Output
-from orchestrator.core.runs.markers import Part, fenced
+from orchestrator.core.runs.markers import PartialUpload, fenced_message
 from orchestrator.core.text import to_int
-from orchestrator.core.timeouts import MARK_S
+from orchestrator.core.timeouts import SMALL_WRITE_S
 from orchestrator.core.transfer.chains import LAPTOP, Chain
 from orchestrator.core.transfer.relay import Link, Relay, is_public_key
 from orchestrator.ports import HostReadError, TransferJob, TransferObserver
@@ -37,12 +37,12 @@ log = logging.getLogger(__name__)
 
 READY_S = 30.0
 """How long a host may take to become ready to receive."""
-GRACE_S = 2.0
+IN_FLIGHT_S = 2.0
 """After a sender has failed, the bytes that it had already sent reach the next host within this time."""
 
 
 @dataclass(frozen=True, slots=True)
-class End:
+class RelayHost:
     """What a chain needs in order to run commands on one host.
 
     Attributes:
@@ -53,12 +53,12 @@ class End:
 
     shell: Shell
     functions: str
-    state: str
+    state_dir: str
     run: str
 
 
 @dataclass(slots=True)
-class Carry:
+class SshChainTransfer:
     """The transfer of a file along one chain of hosts.
 
     Attributes:
@@ -67,13 +67,13 @@ class Carry:
         name: A unique name for this transfer's working directory on the hosts.
     """
 
-    ends: Mapping[str, Callable[[], End]]
+    hosts: Mapping[str, Callable[[], RelayHost]]
     relay: Relay
-    limit: Limit
-    parts: Mapping[str, str]
+    limit: BandwidthLimit
+    part_paths: Mapping[str, str]
     chain: Chain
-    load: TransferJob
-    witness: TransferObserver
+    job: TransferJob
+    observer: TransferObserver
     name: str
     _public_keys: dict[str, str] = field(default_factory=dict)
     _receiver_tasks: dict[str, asyncio.Task[None]] = field(default_factory=dict)
@@ -120,7 +120,7 @@ class Carry:
         """Create the key for one link, and return whether that succeeded."""
         try:
             output = await self._call(sender, "relay_key", pinned=f"taker {self._link(sender, receiver).host_key}")
-        except NoAnswerError as error:
+        except SshError as error:
             self._report_link_failure(sender, error.detail, receiver)
             return False
         for line in output.text.splitlines():
@@ -136,18 +136,18 @@ class Carry:
     async def _delete_unused_keys(self) -> None:
         """Delete the keys that no sender has used. If this fails, the next ``Remote.settle`` deletes them."""
         senders = [sender for sender, receiver in self.chain.links if receiver in self._public_keys]
-        with contextlib.suppress(NoAnswerError):
+        with contextlib.suppress(SshError):
             await asyncio.gather(*(self._call(sender, "forget_key") for sender in senders))
 
     def _report_link_failure(self, sender: str, reason: str, receiver: str = "") -> None:
         """Report that a sender failed, and stop its receiver after the bytes in flight have arrived."""
         receiver = receiver or self._next_host(sender)
-        self.witness.on_link_failed(sender, receiver, reason)
+        self.observer.on_link_failed(sender, receiver, reason)
         self._cancel_receiver_soon(receiver)
 
     def _cancel_receiver_soon(self, host: str) -> None:
         if task := self._receiver_tasks.get(host):
-            asyncio.get_running_loop().call_later(GRACE_S, task.cancel)
+            asyncio.get_running_loop().call_later(IN_FLIGHT_S, task.cancel)
 
     # --- receivers --------------------------------------------------------------------------------------
 
@@ -162,8 +162,8 @@ class Carry:
                 if host == self.chain.hosts[0] and self._first_process:
                     self._first_process.set_result(process)
                 forwarded = await self._read_reports(host, process)
-                stderr = await last_words(process)
-        except (NoAnswerError, asyncssh.Error, OSError) as error:
+                stderr = await wait_and_read_stderr(process)
+        except (SshError, asyncssh.Error, OSError) as error:
             log.info("%s: the transfer was interrupted: %s", host, error)
         finally:
             message = self._stderr_by_host[host] = _decode_stderr(stderr)
@@ -173,12 +173,12 @@ class Carry:
         log.info("%s: %s", host, message or "the receiver has exited")
         if "No space left" in message:
             await self._call_part_function(host, "drop")
-            self.witness.on_finished(host, failed(None, stderr))
+            self.observer.on_finished(host, write_failure(None, stderr))
 
     def _receiver_variables(self, host: str) -> dict[str, object]:
         """Return the variables for `take`, the function of relay.sh that receives and forwards the file."""
-        values: dict[str, object] = {"part": self.parts[host], "path": self.load.paths[host]}
-        values |= {"size": self.load.source.size_bytes, "user": "", "keys": "", "line": "", "address": ""}
+        values: dict[str, object] = {"part": self.part_paths[host], "path": self.job.paths[host]}
+        values |= {"size": self.job.source.size_bytes, "user": "", "keys": "", "line": "", "address": ""}
         if (sender := self._previous_host(host)) != LAPTOP:
             link = self._link(sender, host)
             values |= {"user": link.login, "keys": link.keys, "line": self._public_keys[host]}
@@ -189,23 +189,23 @@ class Carry:
     async def _read_reports(self, host: str, process: Process) -> bool:
         """Handle a receiver's reports until its output ends. Return whether it forwarded all data to the next host."""
         forwarded = False
-        async for report in reports(process):
+        async for report in read_lines_as_words(process):
             match report:
                 case ["ready"]:
                     self._listening.add(host)
                     self._ready_or_exited[host].set()
                 case ["at", done]:
                     done_bytes = to_int(done)
-                    if done_bytes > self.load.source.size_bytes:
+                    if done_bytes > self.job.source.size_bytes:
                         self._report_link_failure(
                             self._previous_host(host), "more data arrived than the file contains", host
                         )
-                        raise NoAnswerError(Failure.TOO_LONG, f"{host} reports {done_bytes} bytes")
-                    self.witness.on_progress(host, done_bytes)
-                case ["sum", sha256] if sha256 == self.load.sha256:
+                        raise SshError(Failure.TOO_LONG, f"{host} reports {done_bytes} bytes")
+                    self.observer.on_progress(host, done_bytes)
+                case ["sum", sha256] if sha256 == self.job.sha256:
                     outcome = await self._call_part_function(host, "adopt")
                     if isinstance(outcome, ActionOutcome):
-                        self.witness.on_finished(host, outcome)
+                        self.observer.on_finished(host, outcome)
                 case ["sum", sha256]:  # incomplete or corrupt; the next call of `part` shows where to resume
                     log.info("%s: the data received so far has sha256 %s", host, sha256)
                 case ["gave", code, *message]:
@@ -213,7 +213,9 @@ class Carry:
                     if not forwarded:
                         self._report_link_failure(host, " ".join(message) or f"ssh exited with status {code}")
                 case ["fenced", newer_attempt]:
-                    self.witness.on_finished(host, ActionOutcome(ActionResult.FENCED, detail=fenced(newer_attempt)))
+                    self.observer.on_finished(
+                        host, ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer_attempt))
+                    )
         return forwarded
 
     # --- starting the stream ----------------------------------------------------------------------------
@@ -233,7 +235,7 @@ class Carry:
                 self._report_link_failure(sender, f"{host} is not ready: {reason}", host)
 
     async def _send_to_first_host(self) -> None:
-        if self.chain.giver != LAPTOP:
+        if self.chain.sender != LAPTOP:
             if self.chain.hosts[0] in self._listening:
                 await self._send_from_master()
         elif self._first_process and self._first_process.done():
@@ -241,36 +243,36 @@ class Carry:
 
     async def _send_from_master(self) -> None:
         """Make the master that has the whole file send it to the first host of the chain."""
-        sender, receiver = self.chain.giver, self.chain.hosts[0]
+        sender, receiver = self.chain.sender, self.chain.hosts[0]
         reason = "the sender exited too early"
         try:
-            values: dict[str, object] = {"path": self.load.paths[sender]}
+            values: dict[str, object] = {"path": self.job.paths[sender]}
             async with self._open_channel(
                 sender, "give", **values, **_sender_variables(self._link(sender, receiver))
             ) as process:
-                async for report in reports(process):
+                async for report in read_lines_as_words(process):
                     match report:
                         case ["gave", "0", *_]:
                             return
                         case ["gave", code, *message]:
                             reason = " ".join(message) or f"ssh exited with status {code}"
-                stderr = await last_words(process)
+                stderr = await wait_and_read_stderr(process)
                 reason = _decode_stderr(stderr) or reason
-        except (NoAnswerError, asyncssh.Error, OSError) as error:
+        except (SshError, asyncssh.Error, OSError) as error:
             reason = str(error)
         self._report_link_failure(sender, reason, receiver)
 
     async def _send_from_laptop(self, process: Process) -> None:
-        tuner = Pace()
+        tuner = CompressionTuner()
         try:
             packing = self.relay.packing
-            async for chunk, raw_bytes in packed(self.load.source, self.chain.offset, packing, tuner):
+            async for chunk, raw_bytes in compressed_frames(self.job.source, self.chain.offset, packing, tuner):
                 began_s = time.monotonic()
                 await self.limit.wait(len(chunk))
                 process.stdin.write(chunk)
                 await process.stdin.drain()
                 now_s = time.monotonic()
-                tuner.sent(len(chunk), raw_bytes, now_s - began_s, now_s)
+                tuner.record_frame(len(chunk), raw_bytes, now_s - began_s, now_s)
             process.stdin.write_eof()
         except HostReadError as error:
             log.info("the source failed: %s", error)
@@ -282,37 +284,39 @@ class Carry:
 
     def _next_host(self, host: str) -> str:
         """Return the host that follows this one in the chain, or an empty string for the last host."""
-        return dict(zip((self.chain.giver, *self.chain.hosts), (*self.chain.hosts, ""), strict=True))[host]
+        return dict(zip((self.chain.sender, *self.chain.hosts), (*self.chain.hosts, ""), strict=True))[host]
 
     def _previous_host(self, host: str) -> str:
-        return (self.chain.giver, *self.chain.hosts)[self.chain.hosts.index(host)]
+        return (self.chain.sender, *self.chain.hosts)[self.chain.hosts.index(host)]
 
     def _link(self, sender: str, receiver: str) -> Link:
         return self.relay.link(sender, receiver)
 
-    async def _call_part_function(self, host: str, function: str) -> Part | ActionOutcome:
-        relay_host = self.ends[host]()
-        target = Target(relay_host.state, relay_host.run, self.load.attempt, self.load.paths[host], self.load.sha256)
-        return await ask_host(relay_host.shell, relay_host.functions, function, target, self.parts[host])
+    async def _call_part_function(self, host: str, function: str) -> PartialUpload | ActionOutcome:
+        relay_host = self.hosts[host]()
+        target = PushTarget(
+            relay_host.state_dir, relay_host.run, self.job.attempt, self.job.paths[host], self.job.sha256
+        )
+        return await call_part_function(relay_host.shell, relay_host.functions, function, target, self.part_paths[host])
 
     async def _call(self, host: str, function: str, **values: object) -> Output:
-        text = script_stdin(self._build_script(host, function, values))
-        return await self.ends[host]().shell.ask_again(WAITING, text, timeout_s=MARK_S)
+        text = wrap_script(self._build_script(host, function, values))
+        return await self.hosts[host]().shell.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=SMALL_WRITE_S)
 
     def _open_channel(self, host: str, function: str, **values: object) -> AbstractAsyncContextManager[Process]:
-        relay_host = self.ends[host]()
-        return relay_host.shell.channel(self._build_script(host, function, values))
+        relay_host = self.hosts[host]()
+        return relay_host.shell.open_channel(self._build_script(host, function, values))
 
     def _build_script(self, host: str, function: str, values: Mapping[str, object]) -> str:
         """Return a script that defines the shell functions, sets the variables and calls ``function``."""
-        relay_host = self.ends[host]()
+        relay_host = self.hosts[host]()
         common_values: dict[str, object] = {
-            "state": relay_host.state,
+            "state": relay_host.state_dir,
             "run": relay_host.run,
-            "attempt": self.load.attempt,
+            "attempt": self.job.attempt,
             "offset": self.chain.offset,
             "packing": self.relay.packing,
-            "folder": f"{relay_host.state}/{relay_host.run}/relay.{self.name}",
+            "folder": f"{relay_host.state_dir}/{relay_host.run}/relay.{self.name}",
         }
         lines = (f"{name}={shlex.quote(str(value))}" for name, value in (common_values | dict(values)).items())
         return "\n".join((relay_host.functions, *lines, function))

@@ -13,10 +13,15 @@ from typing import TYPE_CHECKING
 
 import asyncssh
 
-from orchestrator.adapters.ssh.command_text import call_line, look_after_acts, look_words, run_text
-from orchestrator.adapters.ssh.connection import NoAnswerError
+from orchestrator.adapters.ssh.command_text import (
+    action_script,
+    format_function_call,
+    query_after_actions,
+    query_argv_and_stdin,
+)
+from orchestrator.adapters.ssh.connection import SshError
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import PIECE_BYTES, last_words
+from orchestrator.adapters.ssh.streams import CHUNK_BYTES, wait_and_read_stderr
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import (
     MAX_OUTPUT_BYTES,
@@ -27,13 +32,13 @@ from orchestrator.core.model.outcome import (
     Output,
     SettleResult,
 )
-from orchestrator.core.runs.markers import fenced, parse_acted, parse_settle
-from orchestrator.core.scripts import FUNCTIONS
-from orchestrator.core.timeouts import GRACE_S, SLACK_S
+from orchestrator.core.runs.markers import fenced_message, parse_action_output, parse_settle
+from orchestrator.core.scripts import FUNCTION_TEMPLATES
+from orchestrator.core.timeouts import ACTION_GRACE_S, SLACK_S
 from orchestrator.ports import HostReadError, Progress, PushSource
 
 if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.relay import End
+    from orchestrator.adapters.ssh.relay import RelayHost
 
 log = logging.getLogger(__name__)
 
@@ -41,12 +46,12 @@ log = logging.getLogger(__name__)
 class SshRemote:
     """The SSH implementation of ``ports.Remote``. ``templates`` maps the name of each script template to its text."""
 
-    def __init__(self, host: Host, shell: Shell, texts: Mapping[str, str]) -> None:
+    def __init__(self, host: Host, shell: Shell, templates: Mapping[str, str]) -> None:
         self._host = host
         self._shell = shell
-        self._functions = "\n".join(texts[name] for name in FUNCTIONS)
-        self._relay_functions = texts["relay.sh"]
-        self._action_wrapper = texts["act.sh"]
+        self._functions = "\n".join(templates[name] for name in FUNCTION_TEMPLATES)
+        self._relay_functions = templates["relay.sh"]
+        self._action_wrapper = templates["act.sh"]
         self._run = ""
         self._fenced_by = ""
         self._heartbeat: asyncio.Task[None] | None = None
@@ -66,19 +71,21 @@ class SshRemote:
         return output
 
     async def _run_query(self, command: Command) -> Output:
-        argv, stdin = look_words(command)
+        argv, stdin = query_argv_and_stdin(command)
         try:
-            return await self._shell.ask_again(
+            return await self._shell.run_with_reconnect(
                 argv, stdin, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
             )
-        except NoAnswerError as error:
-            return await self._diagnose_timeout(command) if error.failure is Failure.TIMEOUT else error.output()
+        except SshError as error:
+            return await self._diagnose_timeout(command) if error.failure is Failure.TIMEOUT else error.to_output()
 
     async def _diagnose_timeout(self, command: Command) -> Output:
         """Run `true` to find out whether the command was slow or the host has become unreachable."""
         try:
-            await self._shell.ask(("true",), b"", as_root=command.as_root, timeout_s=self._shell.login_s, file_bytes=0)
-        except NoAnswerError:
+            await self._shell.run_once(
+                ("true",), b"", as_root=command.as_root, timeout_s=self._shell.login_timeout_s, file_bytes=0
+            )
+        except SshError:
             return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name}: the connection stopped responding")
         detail = f"{self.name}: {' '.join(command.argv)} took longer than {command.timeout_s:g} s"
         return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=command.timeout_s)
@@ -86,7 +93,7 @@ class SshRemote:
     def _scale_timeout(self, command: Command) -> Command:
         """Apply `--host-timeout` to a command's timeout. A hook keeps the timeout that the operator gave it."""
         is_hook = command.argv[0] == "env"
-        return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.patience.factor)
+        return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.timeouts.factor)
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
         """Start one action, or reattach to it if it has already started, and wait for its outcome."""
@@ -103,15 +110,15 @@ class SshRemote:
         query = self._scale_timeout(query) if query else None
         values: list[object] = [self._host.paths.state, self._require_run(), attempt, self._action_wrapper]
         for step, command in actions:
-            values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), run_text(command)]
-        deadline_s = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + GRACE_S
+            values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), action_script(command)]
+        deadline_s = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + ACTION_GRACE_S
         while time.monotonic() < deadline_s:
             if outcomes := await self._start_or_reattach(values, query):
                 for (step, _), outcome in zip(actions, outcomes, strict=False):
                     log.debug("%s: step %s: %s, exit %s", self.name, step, outcome.result, outcome.exit_code)
                 return outcomes
         steps = " and ".join(step for step, _ in actions)
-        detail = f"{self.name}: {steps} did not end within {GRACE_S:g} s after its time limit"
+        detail = f"{self.name}: {steps} did not end within {ACTION_GRACE_S:g} s after its time limit"
         return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
     async def _start_or_reattach(self, values: Sequence[object], query: Command | None) -> tuple[ActionOutcome, ...]:
@@ -120,14 +127,16 @@ class SshRemote:
         Return their outcomes, or an empty tuple if they are still running.
         """
         if self._fenced_by:
-            return (ActionOutcome(ActionResult.FENCED, detail=fenced(self._fenced_by)),)
-        join_s = self._shell.patience.join_s
-        timeout_s = join_s + self._shell.patience.factor * SLACK_S + (query.timeout_s if query else 0)
-        after = look_after_acts(query) if query else ""
+            return (ActionOutcome(ActionResult.FENCED, detail=fenced_message(self._fenced_by)),)
+        join_s = self._shell.timeouts.join_s
+        timeout_s = join_s + self._shell.timeouts.factor * SLACK_S + (query.timeout_s if query else 0)
+        after = query_after_actions(query) if query else ""
         try:
-            output = await self._shell.call(self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after)
-            outcomes = parse_acted(output)
-        except NoAnswerError as error:
+            output = await self._shell.call_function(
+                self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after
+            )
+            outcomes = parse_action_output(output)
+        except SshError as error:
             if query:  # perhaps only the query failed; the caller runs it separately if it needs the output
                 return await self._start_or_reattach(values, None)
             return (ActionOutcome(ActionResult.LOST, detail=error.detail),)
@@ -142,22 +151,22 @@ class SshRemote:
         self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> ActionOutcome:
         """Copy a file to ``path`` on the host and verify its sha256. A copy with the wrong hash is deleted."""
-        from orchestrator.adapters.ssh.push import Pusher, Target  # most commands transfer nothing
+        from orchestrator.adapters.ssh.push import Pusher, PushTarget  # most commands transfer nothing
 
         if self._fenced_by:
-            return ActionOutcome(ActionResult.FENCED, detail=fenced(self._fenced_by))
+            return ActionOutcome(ActionResult.FENCED, detail=fenced_message(self._fenced_by))
         try:
             sha256 = sha256 or await source.sha256(source.size_bytes)
         except HostReadError as error:
             return ActionOutcome(ActionResult.FAILED, detail=str(error))
-        target = Target(self._host.paths.state, self._require_run(), attempt, path, sha256)
+        target = PushTarget(self._host.paths.state, self._require_run(), attempt, path, sha256)
         return await Pusher(self._shell, self._functions, source, target).push(progress)
 
-    def end(self) -> End:
+    def relay_host(self) -> RelayHost:
         """Return what a transfer chain needs in order to use this host. Call ``settle`` first."""
-        from orchestrator.adapters.ssh.relay import End
+        from orchestrator.adapters.ssh.relay import RelayHost
 
-        return End(
+        return RelayHost(
             self._shell, f"{self._functions}\n{self._relay_functions}", self._host.paths.state, self._require_run()
         )
 
@@ -167,18 +176,18 @@ class SshRemote:
         Raises HostReadError if the file cannot be read to its end, or is larger than ``max_bytes``.
         """
         try:
-            async with self._shell.channel(call_line("exec", "cat", "--", path)) as process:
+            async with self._shell.open_channel(format_function_call("exec", "cat", "--", path)) as process:
                 process.stdin.write_eof()
-                while chunk := await self._shell.unless_stalled(process.stdout.read(PIECE_BYTES)):
+                while chunk := await self._shell.with_stall_timeout(process.stdout.read(CHUNK_BYTES)):
                     max_bytes -= len(chunk)
                     if max_bytes < 0:
                         raise HostReadError(
                             f"{self.name}: {path} is longer than expected: it is growing, or the host is faulty"
                         )
                     yield chunk
-                stderr = await self._shell.unless_stalled(last_words(process))
+                stderr = await self._shell.with_stall_timeout(wait_and_read_stderr(process))
                 exit_code = self._shell.exit_code(process)
-        except (NoAnswerError, asyncssh.Error, OSError) as error:
+        except (SshError, asyncssh.Error, OSError) as error:
             raise HostReadError(f"{self.name}: cannot read {path}: {error}") from error
         if exit_code:
             raise HostReadError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
@@ -194,21 +203,23 @@ class SshRemote:
         attempt_arguments = (self._host.paths.state, run, attempt)
         values = (*attempt_arguments, math.ceil(wait_s))
         try:
-            output = await self._shell.call(self._functions, "settle", *values, timeout_s=wait_s + SLACK_S)
+            output = await self._shell.call_function(self._functions, "settle", *values, timeout_s=wait_s + SLACK_S)
             settled = parse_settle(output.text)
-        except NoAnswerError as error:
+        except SshError as error:
             return SettleResult(failure=error.failure, detail=error.detail)
         except ValueError as error:
             return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name}: {error}: {_stderr_text(output)}")
         self._fenced_by = settled.fenced_by
         if settled.ok:
-            self._shell.keep_ready()
-            self._heartbeat = asyncio.create_task(self._send_heartbeats(call_line("heartbeat", *attempt_arguments)))
+            self._shell.keep_shells_ready()
+            self._heartbeat = asyncio.create_task(
+                self._send_heartbeats(format_function_call("heartbeat", *attempt_arguments))
+            )
         return settled
 
     def warm_up(self) -> None:
         """Start shells in advance, so that the next call takes a single round trip."""
-        self._shell.keep_ready()
+        self._shell.keep_shells_ready()
 
     async def close(self) -> None:
         """Stop the heartbeat and close the host's connections."""
@@ -231,20 +242,20 @@ class SshRemote:
     async def _send_heartbeats(self, heartbeat_call: str) -> None:
         """Send heartbeats until a later attempt fences this one, and reconnect if the connection breaks."""
         script = f"{self._functions}\n{heartbeat_call}"
-        interval_s = self._shell.patience.heartbeat_s
+        interval_s = self._shell.timeouts.heartbeat_s
         while not self._fenced_by:
             try:
-                async with self._shell.channel(script) as process:
+                async with self._shell.open_channel(script) as process:
                     while not self._fenced_by:
                         process.stdin.write(b"\n")
                         async with asyncio.timeout(interval_s):
                             response = (await process.stdout.readline()).decode("utf-8", "replace").split()
                         if not response:
-                            raise self._shell.broken("the heartbeat's channel has closed")
+                            raise self._shell.unreachable_error("the heartbeat's channel has closed")
                         if response[0] == "fenced":
                             self._fenced_by = " ".join(response[1:]) or "unknown"
                         await asyncio.sleep(interval_s)
-            except (NoAnswerError, asyncssh.Error, OSError) as error:
+            except (SshError, asyncssh.Error, OSError) as error:
                 log.info("%s: heartbeat: %s", self.name, error)
                 await asyncio.sleep(min(1.0, interval_s))
 

@@ -13,7 +13,7 @@ from typing import cast
 
 from asyncssh.config import ConfigParseError, SSHClientConfig
 
-from orchestrator.adapters.ssh.openssh import Resolver, default_configs
+from orchestrator.adapters.ssh.openssh import SshConfigResolver, default_configs
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.login import Login, parse_login
 from orchestrator.errors import UsageError, suggest_external
@@ -68,24 +68,24 @@ class Endpoint:
         return f"[{self.address}]:{self.port}" if ":" in self.address else f"{self.address}:{self.port}"
 
 
-def route(host: Host, inventory: Inventory, resolver: Resolver | None = None) -> Endpoint:
+def resolve_host_endpoint(host: Host, inventory: Inventory, resolver: SshConfigResolver | None = None) -> Endpoint:
     """Return the endpoint of a host, with the bastions from the inventory or else from the ssh_config.
 
     Raises UsageError.
     """
-    resolver = resolver or Resolver()
+    resolver = resolver or SshConfigResolver()
     via: Endpoint | None = None
-    for bastion in inventory.jumps(host):
+    for bastion in inventory.bastions_to(host):
         via = _inventory_endpoint(resolver, bastion, via)
     return _inventory_endpoint(resolver, host, via)
 
 
-def named(login: str) -> Endpoint:
+def resolve_login_endpoint(login: str) -> Endpoint:
     """Return the endpoint for ``[USER@]HOST[:PORT]``, as the ssh_config defines it. Raises UsageError."""
-    return _ssh_config_endpoint(Resolver(), parse_login(login), login, _config_files(None), None, ())
+    return _ssh_config_endpoint(SshConfigResolver(), parse_login(login), login, _config_files(None), None, ())
 
 
-def _inventory_endpoint(resolver: Resolver, host: Host, via: Endpoint | None) -> Endpoint:
+def _inventory_endpoint(resolver: SshConfigResolver, host: Host, via: Endpoint | None) -> Endpoint:
     """Return the endpoint of an inventory host. The inventory's settings override those of the ssh_config."""
     login = Login(host.user or "", host.address, host.port)
     endpoint = _ssh_config_endpoint(resolver, login, host.name, _config_files(host.config), via, ())
@@ -100,7 +100,7 @@ def _inventory_endpoint(resolver: Resolver, host: Host, via: Endpoint | None) ->
 
 
 def _ssh_config_endpoint(
-    resolver: Resolver,
+    resolver: SshConfigResolver,
     login: Login,
     name: str,
     configs: tuple[str, ...],
@@ -136,7 +136,7 @@ def _ssh_config_endpoint(
 
 
 def _proxy_jump(
-    resolver: Resolver, settings: SSHClientConfig, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
+    resolver: SshConfigResolver, settings: SSHClientConfig, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
 ) -> Endpoint | None:
     """Return the last bastion of the ProxyJump option, which is reached through the others, or None."""
     jumps = cast(str | None, settings.get("ProxyJump"))

@@ -8,26 +8,26 @@ from collections.abc import Callable
 
 import asyncssh
 
-from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
-from orchestrator.adapters.ssh.ready import Process
+from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
+from orchestrator.adapters.ssh.ready_shells import Process
 from orchestrator.core.model.outcome import Failure
 
-MOST_CONNECTIONS = 4
+MAX_CONNECTIONS = 4
 """Enough for a heartbeat, a transfer and two queries on a host that allows only one session per connection."""
 
 
-class Sessions:
+class SessionOpener:
     """Starts commands on one host, each in its own SSH session.
 
     ``on_refused`` is called when sshd refuses a session. It should close idle sessions.
     """
 
-    def __init__(self, line: Connection, patience: Timeouts, refused: Callable[[], None]) -> None:
-        self._first_connection = line
-        self._connections = [line]
-        self._max_connections = MOST_CONNECTIONS
-        self._timeouts = patience
-        self._on_refused = refused
+    def __init__(self, connection: Connection, timeouts: Timeouts, on_refused: Callable[[], None]) -> None:
+        self._first_connection = connection
+        self._connections = [connection]
+        self._max_connections = MAX_CONNECTIONS
+        self._timeouts = timeouts
+        self._on_refused = on_refused
 
     async def start(self, command_line: str) -> Process:
         """Start a command and return its process.
@@ -35,7 +35,7 @@ class Sessions:
         If sshd refuses the session, try the connections in turn, because another session may have ended in the
         meantime. Raises SshError or one of asyncssh's errors.
         """
-        deadline_s, turn = time.monotonic() + self._timeouts.unanswered_s, 0
+        deadline_s, turn = time.monotonic() + self._timeouts.reconnect_s, 0
         while True:
             connection = self._connections[turn % len(self._connections)]
             turn += 1
@@ -51,9 +51,9 @@ class Sessions:
             except TimeoutError as error:
                 connection.abort()
                 name = connection.endpoint.name
-                raise NoAnswerError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
+                raise SshError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
             if turn >= len(self._connections) and len(self._connections) < self._max_connections:
-                self._connections.append(connection.another())
+                self._connections.append(connection.clone())
             else:
                 await asyncio.sleep(0.05)
 
@@ -63,8 +63,8 @@ class Sessions:
         Raises SshError if the first connection fails.
         """
         try:
-            return await connection.connection()
-        except NoAnswerError:
+            return await connection.ensure_connected()
+        except SshError:
             if connection is self._first_connection:
                 raise
             if connection in self._connections:

@@ -13,26 +13,32 @@ from typing import TypeVar
 import asyncssh
 
 from orchestrator.adapters.ssh.command_text import (
-    RUNS,
-    WAITING,
-    call_line,
-    marked,
-    open_stdin,
-    script_stdin,
+    START_MARKER,
+    STDIN_SHELL_ARGV,
+    command_with_start_marker,
+    format_function_call,
+    wrap_script,
+    wrap_streaming_script,
 )
-from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts, is_worth_retrying
+from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts, is_worth_retrying
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
-from orchestrator.adapters.ssh.ready import Process, ReadyShells
-from orchestrator.adapters.ssh.sessions import Sessions
-from orchestrator.adapters.ssh.streams import PIECE_BYTES, WORDS_BYTES, TooLongError, last_words, read_marked
+from orchestrator.adapters.ssh.ready_shells import Process, ReadyShells
+from orchestrator.adapters.ssh.sessions import SessionOpener
+from orchestrator.adapters.ssh.streams import (
+    CHUNK_BYTES,
+    MAX_DIAGNOSTIC_BYTES,
+    OutputTooLongError,
+    read_split_at_marker,
+    wait_and_read_stderr,
+)
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
-from orchestrator.core.timeouts import LOGIN_S
-from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.core.timeouts import BECOME_ROOT_S
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 
-MOST_CHANNELS = 8
+MAX_CHANNELS = 8
 """The limit on concurrent commands on one host. By default sshd allows ten sessions (sshd_config(5), MaxSessions)."""
-READY = 3
+READY_SHELL_COUNT = 3
 """How many shells are started in advance to wait for the next calls.
 
 Starting a shell takes two round trips and a call takes one. With three shells, no call has to wait for one, even if two
@@ -70,11 +76,11 @@ Authenticate = Callable[[str, Callable[[str], Awaitable[None]]], Awaitable[None]
 """A callback that takes a user name and a function that tries a password; see ``PasswordGate.authenticate``."""
 
 
-class Become(Enum):
+class SudoPrefix(Enum):
     """How the login user becomes root. The value is the prefix for command lines."""
 
-    NOTHING = ""  # the user is already root, or does not need to be
-    FREE = "sudo -n "
+    NONE = ""  # the user is already root, or does not need to be
+    PASSWORDLESS = "sudo -n "
     PASSWORD = "sudo -k -S -p '' "  # noqa: S105 - the password is sent on standard input, before everything else
 
 
@@ -84,43 +90,45 @@ class Shell:
     ``authenticate`` supplies the sudo password. It is None if no password is available.
     """
 
-    def __init__(self, line: Connection, patience: Timeouts, authenticate: Authenticate | None) -> None:
-        self.line = line
-        self.patience = patience
+    def __init__(self, connection: Connection, timeouts: Timeouts, authenticate: Authenticate | None) -> None:
+        self.connection = connection
+        self.timeouts = timeouts
         self._authenticate = authenticate
         self._password_refusal = ""
-        self._become = Become.NOTHING
+        self._become = SudoPrefix.NONE
         self._password = b""
-        self._channels = asyncio.Semaphore(MOST_CHANNELS)
-        self._ready_shells = ReadyShells(lambda: self._start_process(WAITING))
-        self._sessions = Sessions(line, patience, self._ready_shells.drop)
+        self._channels = asyncio.Semaphore(MAX_CHANNELS)
+        self._ready_shells = ReadyShells(lambda: self._start_process(STDIN_SHELL_ARGV))
+        self._sessions = SessionOpener(connection, timeouts, self._ready_shells.drop)
 
     @property
-    def login_s(self) -> float:
+    def login_timeout_s(self) -> float:
         """How long the host may take to start a shell."""
-        return self.patience.factor * LOGIN_S
+        return self.timeouts.factor * BECOME_ROOT_S
 
-    async def find_root(self, sudo: Sudo) -> None:
+    async def detect_sudo(self, sudo: Sudo) -> None:
         """Find out how the login user becomes root, and remember it. Raises SshError if the user cannot become root.
 
         A user named root is not tested. If that user lacks a permission, the first query on the host will show it.
         """
-        if sudo is Sudo.NEVER or self.line.login == "root":
+        if sudo is Sudo.NEVER or self.connection.login == "root":
             return
-        output = await self.ask_again(WAITING, script_stdin(_DETECT_SUDO), as_root=False, timeout_s=self.login_s)
+        output = await self.run_with_reconnect(
+            STDIN_SHELL_ARGV, wrap_script(_DETECT_SUDO), as_root=False, timeout_s=self.login_timeout_s
+        )
         match output.text.split():
             case ["0", _]:
                 return
             case [_, "free"]:
-                self._become = Become.FREE
+                self._become = SudoPrefix.PASSWORDLESS
             case [_, "password"]:
                 if self._authenticate is None:
                     raise self._sudo_error("sudo needs a password, but none was given")
-                await self._authenticate(self.line.login, self._try_password)
+                await self._authenticate(self.connection.login, self._try_password)
             case [_, "requiretty"]:
                 raise self._sudo_error(
                     "sudo requires a terminal (requiretty), which would corrupt transferred files;"
-                    f" add `Defaults:{self.line.login} !requiretty` with visudo, or log in as root"
+                    f" add `Defaults:{self.connection.login} !requiretty` with visudo, or log in as root"
                 )
             case [_, "missing"]:
                 raise self._sudo_error("this login is not root, and sudo is not installed")
@@ -133,28 +141,28 @@ class Shell:
         The password is sent once, with nothing after it, because sudo would read each further line as another attempt.
         Raises WrongPasswordError, or SshError if the failure has another cause.
         """
-        name, password_line = self.line.endpoint.name, password.encode() + b"\n"
+        name, password_line = self.connection.endpoint.name, password.encode() + b"\n"
         try:
-            with _convert_connection_errors(self.line):
+            with _convert_connection_errors(self.connection):
                 process = await self._sessions.start(_CHECK_PASSWORD)
                 with contextlib.closing(process):
-                    async with asyncio.timeout(self.login_s):
+                    async with asyncio.timeout(self.login_timeout_s):
                         stderr = await _answer_one_prompt(process, password_line)
         except TimeoutError as error:
-            reason = f"sudo took longer than {self.login_s:g} s to check the password"
-            raise NoAnswerError(Failure.TIMEOUT, f"{name}: {reason}") from error
+            reason = f"sudo took longer than {self.login_timeout_s:g} s to check the password"
+            raise SshError(Failure.TIMEOUT, f"{name}: {reason}") from error
         if stderr is None or _WRONG_PASSWORD.search(stderr):
-            raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}")
+            raise WrongPasswordError(f"{name}: sudo refused the password of {self.connection.login}")
         exit_code = self.exit_code(process)
         if exit_code and not _NO_RIGHTS.search(stderr):
-            raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}: {stderr}")
-        self._password, self._become = password_line, Become.PASSWORD
+            raise WrongPasswordError(f"{name}: sudo refused the password of {self.connection.login}: {stderr}")
+        self._password, self._become = password_line, SudoPrefix.PASSWORD
         if exit_code:  # sudoers forbids the test command, but may still allow `sh -s`
-            await self.ask_again(("true",), timeout_s=self.login_s)
+            await self.run_with_reconnect(("true",), timeout_s=self.login_timeout_s)
 
-    def keep_ready(self) -> None:
+    def keep_shells_ready(self) -> None:
         """Keep shells waiting from now on, so that a call costs one round trip instead of three."""
-        self._ready_shells.keep(READY)
+        self._ready_shells.keep(READY_SHELL_COUNT)
 
     async def close(self) -> None:
         """Close the waiting shells and the connections."""
@@ -162,23 +170,23 @@ class Shell:
         await self._sessions.close()
 
     @contextlib.asynccontextmanager
-    async def channel(self, text: str) -> AsyncIterator[Process]:
+    async def open_channel(self, script: str) -> AsyncIterator[Process]:
         """Start a script as root, and yield its process so that the caller can stream its input and output.
 
         Raises SshError if the script cannot be started or the connection stops responding.
         """
         async with self._channels:
             ready_shell = await self._ready_shells.take()
-            process = ready_shell or await self._start_process(WAITING)
+            process = ready_shell or await self._start_process(STDIN_SHELL_ARGV)
             try:
-                with _convert_connection_errors(self.line):
-                    process.stdin.write(open_stdin(text))
+                with _convert_connection_errors(self.connection):
+                    process.stdin.write(wrap_streaming_script(script))
                     await self._wait_for_start_marker(
-                        process, self.patience.connect_timeout_s if ready_shell else self.login_s
+                        process, self.timeouts.connect_timeout_s if ready_shell else self.login_timeout_s
                     )
                 yield process
             except TimeoutError as error:
-                raise self.broken("the connection stopped responding") from error
+                raise self.unreachable_error("the connection stopped responding") from error
             finally:
                 process.channel.abort()  # `close` would hang if the host does not read its input
 
@@ -187,26 +195,26 @@ class Shell:
         for stream in (process.stdout, process.stderr):
             try:
                 async with asyncio.timeout(start_timeout_s):
-                    await stream.readuntil(RUNS.encode())
+                    await stream.readuntil(START_MARKER.encode())
             except TimeoutError as error:
                 raise self._abort_unresponsive() from error
             except asyncio.IncompleteReadError as error:
-                output = error.partial + await asyncio.wait_for(last_words(process), start_timeout_s)
+                output = error.partial + await asyncio.wait_for(wait_and_read_stderr(process), start_timeout_s)
                 raise self._start_error(process, output) from error
 
     async def _start_process(self, argv: Sequence[str], *, as_root: bool = True) -> Process:
         """Start a command, with sudo if it must run as root and the login user is not root. Raises SshError."""
-        become = self._become if as_root else Become.NOTHING
-        if become is Become.PASSWORD and self._password_refusal:
+        become = self._become if as_root else SudoPrefix.NONE
+        if become is SudoPrefix.PASSWORD and self._password_refusal:
             raise self._sudo_error(self._password_refusal)
-        with _convert_connection_errors(self.line):
+        with _convert_connection_errors(self.connection):
             process = await self._sessions.start(become.value + shlex.join(argv))
-            if become is Become.PASSWORD:
+            if become is SudoPrefix.PASSWORD:
                 process.stdin.write(self._password)
         return process
 
-    async def ask(
-        self, words: Sequence[str], text: bytes, *, as_root: bool, timeout_s: float, file_bytes: int
+    async def run_once(
+        self, argv: Sequence[str], stdin: bytes, *, as_root: bool, timeout_s: float, file_bytes: int
     ) -> Output:
         """Run a command once and return its output.
 
@@ -215,16 +223,16 @@ class Shell:
         """
         async with self._channels:
             ready_shell = await self._ready_shells.take() if as_root else None
-            process = ready_shell or await self._start_process(WAITING, as_root=as_root)
-            start_timeout_s = self.patience.connect_timeout_s if ready_shell else None
+            process = ready_shell or await self._start_process(STDIN_SHELL_ARGV, as_root=as_root)
+            start_timeout_s = self.timeouts.connect_timeout_s if ready_shell else None
             try:
-                with _convert_connection_errors(self.line):
+                with _convert_connection_errors(self.connection):
                     async with asyncio.timeout(timeout_s):
-                        send(process, marked(words, text))
+                        write_and_close_stdin(process, command_with_start_marker(argv, stdin))
                         return await self._read_output(process, file_bytes, start_timeout_s, as_root=as_root)
             except TimeoutError as error:
-                reason = f"{shlex.join(words[:6])} took longer than {timeout_s:g} s"
-                raise NoAnswerError(Failure.TIMEOUT, f"{self.line.endpoint.name}: {reason}") from error
+                reason = f"{shlex.join(argv[:6])} took longer than {timeout_s:g} s"
+                raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
             finally:
                 process.close()
 
@@ -238,50 +246,50 @@ class Shell:
         not resolve.
         """
         streams = (
-            read_marked(process.stdout, file_bytes or MAX_OUTPUT_BYTES),
+            read_split_at_marker(process.stdout, file_bytes or MAX_OUTPUT_BYTES),
             self._read_stderr(process, start_timeout_s),
         )
         (login_output, stdout), (warnings, stderr) = await asyncio.gather(*streams)
         await process.wait_closed()
         if stdout is None:
             raise self._start_error(process, login_output + warnings, as_root=as_root)
-        if not file_bytes and weight(stdout) > WEIGHT_MAX:
-            raise NoAnswerError(Failure.TOO_LONG, f"{self.line.endpoint.name}: {TOO_HEAVY}")
+        if not file_bytes and estimate_parse_memory(stdout) > MAX_PARSE_MEMORY_BYTES:
+            raise SshError(Failure.TOO_LONG, f"{self.connection.endpoint.name}: {MEMORY_LIMIT_MESSAGE}")
         return Output(self.exit_code(process), stdout, stderr or b"")
 
     async def _read_stderr(self, process: Process, start_timeout_s: float | None) -> tuple[bytes, bytes | None]:
         try:
             async with asyncio.timeout(start_timeout_s):
-                first_chunk = await process.stderr.read(PIECE_BYTES)
+                first_chunk = await process.stderr.read(CHUNK_BYTES)
         except TimeoutError as error:
             raise self._abort_unresponsive() from error
-        return await read_marked(process.stderr, WORDS_BYTES, first_chunk)
+        return await read_split_at_marker(process.stderr, MAX_DIAGNOSTIC_BYTES, first_chunk)
 
-    def _abort_unresponsive(self) -> NoAnswerError:
+    def _abort_unresponsive(self) -> SshError:
         """Drop the unresponsive connections, and return the error to raise."""
         self._ready_shells.drop()  # the cause may also be that sudo is slow to start these shells
         self._sessions.abort()
-        return self.broken("the connection stopped responding")
+        return self.unreachable_error("the connection stopped responding")
 
-    def _start_error(self, process: Process, output: bytes, *, as_root: bool = True) -> NoAnswerError:
+    def _start_error(self, process: Process, output: bytes, *, as_root: bool = True) -> SshError:
         """Return an error that explains why the host did not start the shell."""
         if process.returncode is None or process.returncode < 0:
-            return self.broken("the connection broke before the command started")
-        if not as_root or self._become is Become.NOTHING:
+            return self.unreachable_error("the connection broke before the command started")
+        if not as_root or self._become is SudoPrefix.NONE:
             return self._no_shell_error(output)
         lines = output.decode("utf-8", "replace").strip().splitlines() or ["sudo did not start the command"]
         if _WRONG_PASSWORD.search(lines[-1]):  # the password has changed; sending it again would lock the account
-            self._password_refusal = f"sudo refused the password of {self.line.login}"
+            self._password_refusal = f"sudo refused the password of {self.connection.login}"
         return self._sudo_error(lines[-1])  # the last line sums up the others
 
-    def _no_shell_error(self, output: bytes) -> NoAnswerError:
+    def _no_shell_error(self, output: bytes) -> SshError:
         reason = output.decode("utf-8", "replace").strip()
-        return NoAnswerError(Failure.LOGIN, f"{self.line.endpoint.name}: no shell for this login: {reason}")
+        return SshError(Failure.LOGIN, f"{self.connection.endpoint.name}: no shell for this login: {reason}")
 
-    async def ask_again(
+    async def run_with_reconnect(
         self,
-        words: Sequence[str],
-        text: bytes = b"",
+        argv: Sequence[str],
+        stdin: bytes = b"",
         *,
         as_root: bool = True,
         timeout_s: float,
@@ -290,36 +298,38 @@ class Shell:
         """Run a command like ``run_once``, and repeat it over a new connection if the connection breaks."""
         for _ in range(_MAX_TRIES):
             try:
-                return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes)
-            except NoAnswerError as error:
+                return await self.run_once(argv, stdin, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes)
+            except SshError as error:
                 if not is_worth_retrying(error):
                     raise
-            await self.line.reopen()
-        raise self.broken(f"the connection broke {_MAX_TRIES} times")
+            await self.connection.reopen()
+        raise self.unreachable_error(f"the connection broke {_MAX_TRIES} times")
 
-    async def call(self, functions: str, name: str, *values: object, timeout_s: float, after: str = "") -> Output:
+    async def call_function(
+        self, functions: str, name: str, *values: object, timeout_s: float, after: str = ""
+    ) -> Output:
         """Call a function of host.sh as root, then run the shell code ``after``. Repeat both if the connection breaks.
 
         ``functions`` is the shell code that defines the function. ``timeout_s`` must be well above the function's own
         time limit, because a timeout is treated as a broken connection.
         """
-        text = script_stdin(f"{functions}\n{call_line(name, *values)}\n{after}")
+        text = wrap_script(f"{functions}\n{format_function_call(name, *values)}\n{after}")
         for _ in range(_MAX_TRIES):
             try:
-                return await self.ask_again(WAITING, text, timeout_s=timeout_s)
-            except NoAnswerError as error:
+                return await self.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=timeout_s)
+            except SshError as error:
                 if error.failure is not Failure.TIMEOUT:
                     raise
             self._sessions.abort()
-        raise self.broken(f"no response to {name}")
+        raise self.unreachable_error(f"no response to {name}")
 
-    async def unless_stalled(self, piece: Awaitable[T]) -> T:
+    async def with_stall_timeout(self, operation: Awaitable[T]) -> T:
         """Await the transfer of one chunk of a file, and return its result. Raises SshError if it takes too long."""
         try:
-            async with asyncio.timeout(self.patience.stalled_s):
-                return await piece
+            async with asyncio.timeout(self.timeouts.stall_s):
+                return await operation
         except TimeoutError as error:
-            raise self.broken(f"no data for {self.patience.stalled_s:g} s") from error
+            raise self.unreachable_error(f"no data for {self.timeouts.stall_s:g} s") from error
 
     def exit_code(self, process: Process) -> int:
         """Return a process's exit status. As in a shell, it is 128 plus the signal number if a signal killed it.
@@ -327,15 +337,15 @@ class Shell:
         Raises SshError if the connection broke before the status arrived.
         """
         if process.returncode is None:
-            raise self.broken("the connection broke before the command ended")
+            raise self.unreachable_error("the connection broke before the command ended")
         return process.returncode if process.returncode >= 0 else 128 - process.returncode
 
-    def broken(self, why: str) -> NoAnswerError:
+    def unreachable_error(self, reason: str) -> SshError:
         """Return an error that reports the host as unreachable for the given reason."""
-        return NoAnswerError(Failure.UNREACHABLE, f"{self.line.endpoint.name}: {why}")
+        return SshError(Failure.UNREACHABLE, f"{self.connection.endpoint.name}: {reason}")
 
-    def _sudo_error(self, reason: str) -> NoAnswerError:
-        return NoAnswerError(Failure.SUDO, f"{self.line.endpoint.name}: {reason}")
+    def _sudo_error(self, reason: str) -> SshError:
+        return SshError(Failure.SUDO, f"{self.connection.endpoint.name}: {reason}")
 
 
 async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
@@ -343,20 +353,20 @@ async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(password)
     stderr = b""
-    while chunk := await process.stderr.read(PIECE_BYTES):
+    while chunk := await process.stderr.read(CHUNK_BYTES):
         stderr += chunk
         if stderr.count(_PROMPT) > 1:
             # Kill sudo, because PAM would count end of input as a second failure. sshd before 7.9 ignores the signal.
             with contextlib.suppress(OSError):
                 process.kill()
             return None
-        if len(stderr) > WORDS_BYTES:
-            raise TooLongError(WORDS_BYTES)
-    await last_words(process)
+        if len(stderr) > MAX_DIAGNOSTIC_BYTES:
+            raise OutputTooLongError(MAX_DIAGNOSTIC_BYTES)
+    await wait_and_read_stderr(process)
     return " ".join(stderr.replace(_PROMPT, b"").decode("utf-8", "replace").split())
 
 
-def send(process: Process, data: bytes) -> None:
+def write_and_close_stdin(process: Process, data: bytes) -> None:
     """Write a command's whole input and close it. If the command has already exited, its exit status says why."""
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(data)
@@ -370,8 +380,8 @@ def _convert_connection_errors(connection: Connection) -> Iterator[None]:
         yield
     except TimeoutError:
         raise
-    except TooLongError as error:
-        raise NoAnswerError(Failure.TOO_LONG, f"{connection.endpoint.name}: {error}") from error
+    except OutputTooLongError as error:
+        raise SshError(Failure.TOO_LONG, f"{connection.endpoint.name}: {error}") from error
     except (asyncssh.Error, OSError) as error:
         reason = str(error) or type(error).__name__
-        raise NoAnswerError(Failure.UNREACHABLE, f"{connection.endpoint.name}: {reason}") from error
+        raise SshError(Failure.UNREACHABLE, f"{connection.endpoint.name}: {reason}") from error

@@ -16,7 +16,7 @@ from orchestrator.adapters.text_decoding import decode_text
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
 
-MARKS = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
+MAGIC_PREFIXES = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
 """The first bytes of an encrypted file, in the binary and in the ASCII-armored format."""
 _SECRET_KEY_PREFIX = "AGE-SECRET-KEY-"  # noqa: S105 - a prefix, not a secret
 _PUBLIC_KEY_PREFIXES = ("age1", "ssh-")

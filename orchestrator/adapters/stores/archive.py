@@ -11,22 +11,28 @@ import tarfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from orchestrator.core.backups.host_files import ABOUT, About, HostFile, Kind, faults
+from orchestrator.core.backups.host_files import (
+    ARCHIVE_METADATA_FILE,
+    ArchiveMetadata,
+    FileKind,
+    HostFile,
+    find_unsafe_paths,
+)
 from orchestrator.formats import load_stored, validate_stored
 
 _SELINUX_HEADER = "RHT.security.selinux"
 """The PAX header that holds a file's SELinux label (GNU tar, src/xheader.c)."""
 _KINDS = {
-    tarfile.REGTYPE: Kind.FILE,
-    tarfile.AREGTYPE: Kind.FILE,
-    tarfile.DIRTYPE: Kind.FOLDER,
-    tarfile.SYMTYPE: Kind.LINK,
+    tarfile.REGTYPE: FileKind.FILE,
+    tarfile.AREGTYPE: FileKind.FILE,
+    tarfile.DIRTYPE: FileKind.DIRECTORY,
+    tarfile.SYMTYPE: FileKind.LINK,
 }
-_TYPES = {Kind.FILE: tarfile.REGTYPE, Kind.FOLDER: tarfile.DIRTYPE, Kind.LINK: tarfile.SYMTYPE}
+_TYPES = {FileKind.FILE: tarfile.REGTYPE, FileKind.DIRECTORY: tarfile.DIRTYPE, FileKind.LINK: tarfile.SYMTYPE}
 _READ_ERRORS = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError)
 
 
-def read_files(content: bytes) -> tuple[HostFile, ...]:
+def read_host_archive(content: bytes) -> tuple[HostFile, ...]:
     """Return the files in one host's archive, sorted by path.
 
     Raises ValueError if the archive is damaged or has an entry that is not a file, directory or link, such as a device.
@@ -52,7 +58,7 @@ def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[Hos
         remaining_bytes -= entry.size
         if remaining_bytes < 0:
             raise ValueError("its hard links and sparse files expand to more than twice its size")
-        content = archive.extractfile(entry) if kind is Kind.FILE else None
+        content = archive.extractfile(entry) if kind is FileKind.FILE else None
         yield HostFile(
             path=path,
             kind=kind,
@@ -63,7 +69,7 @@ def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[Hos
             group=entry.gname,
             label=entry.pax_headers.get(_SELINUX_HEADER, ""),
             modified_s=int(entry.mtime),
-            target=entry.linkname if kind is Kind.LINK else "",
+            target=entry.linkname if kind is FileKind.LINK else "",
             content=content.read() if content else b"",
         )
 
@@ -78,7 +84,7 @@ def _add_files(archive: tarfile.TarFile, files: Iterable[HostFile], directory: s
         archive.addfile(entry, io.BytesIO(file.content))
 
 
-def write_files(files: Iterable[HostFile]) -> bytes:
+def write_host_archive(files: Iterable[HostFile]) -> bytes:
     """Return an archive of one host's files. The same files always produce the same bytes."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:
@@ -86,29 +92,29 @@ def write_files(files: Iterable[HostFile]) -> bytes:
     return buffer.getvalue()
 
 
-def read_archive(content: bytes) -> tuple[About, dict[str, tuple[HostFile, ...]]]:
+def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostFile, ...]]]:
     """Return the metadata and each host's files from an archive that `write_archive` created.
 
     Raises ValueError if this program did not write the archive, or if a path in it escapes the archived directories.
     """
     top_level, files_by_host = dict[str, HostFile](), dict[str, list[HostFile]]()
-    for file in read_files(content):
+    for file in read_host_archive(content):
         host, _, path = file.path.removeprefix("/").partition("/")
         if path:
             files_by_host.setdefault(host, []).append(replace(file, path=f"/{path}"))
         else:
             top_level[host] = file
-    if ABOUT not in top_level:
-        raise ValueError(f"it has no {ABOUT}")
-    about = validate_stored(About, load_stored(top_level[ABOUT].content, newest=1))
+    if ARCHIVE_METADATA_FILE not in top_level:
+        raise ValueError(f"it has no {ARCHIVE_METADATA_FILE}")
+    about = validate_stored(ArchiveMetadata, load_stored(top_level[ARCHIVE_METADATA_FILE].content, newest=1))
     for host, files in files_by_host.items():
-        for fault in faults(files, about.folders.get(host, ())):
+        for fault in find_unsafe_paths(files, about.folders.get(host, ())):
             raise ValueError(f"{host}: {fault}")
     return about, {host: tuple(files) for host, files in files_by_host.items()}
 
 
 def write_archive(
-    about: About, files_by_host: Mapping[str, Sequence[HostFile]], extra_files: Iterable[HostFile] = ()
+    about: ArchiveMetadata, files_by_host: Mapping[str, Sequence[HostFile]], extra_files: Iterable[HostFile] = ()
 ) -> bytes:
     """Return a single archive that starts with a metadata file and has one directory per host.
 
@@ -117,7 +123,7 @@ def write_archive(
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:
         text = f"{about.model_dump_json(indent=2)}\n".encode()
-        _add_files(archive, [HostFile(f"/{ABOUT}", Kind.FILE, 0o600, content=text), *extra_files])
+        _add_files(archive, [HostFile(f"/{ARCHIVE_METADATA_FILE}", FileKind.FILE, 0o600, content=text), *extra_files])
         for host, files in files_by_host.items():
             _add_files(archive, files, host)
     return buffer.getvalue()

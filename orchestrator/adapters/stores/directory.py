@@ -11,17 +11,17 @@ import shutil
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
-from orchestrator.adapters.stores.spool import Spool, private_file, refused
+from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
 from orchestrator.core.backups.catalog import (
-    MOST_FACTS_BYTES,
+    MAX_METADATA_BYTES,
     BackupMetadata,
-    FileFacts,
+    FileFingerprint,
     StoredBackup,
-    belongs,
-    beside,
-    facts_text,
-    files_of,
-    kept,
+    backup_file_names,
+    describe_stored_backup,
+    format_metadata,
+    is_backup_of,
+    metadata_path_for,
 )
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.ports import Progress
@@ -29,7 +29,7 @@ from orchestrator.ports import Progress
 _CHUNK_BYTES = 1 << 20
 
 
-class BackupFolder:
+class BackupDirectory:
     """A directory of backups on the laptop; implements ``ports.BackupStore``.
 
     A backup is normally downloaded straight into this directory, so storing it only takes a rename.
@@ -41,30 +41,30 @@ class BackupFolder:
         self.path = path
         self.spool = Spool(path)
 
-    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Write the metadata file, give the part file its final name, and return the backup's path."""
-        return str(self._store(name, part, facts))
+        return str(self._store(name, part, metadata))
 
     def _store(self, name: str, part: Path, metadata: BackupMetadata) -> Path:
-        path = self.path / f"{name}{metadata.ending}"
+        path = self.path / f"{name}{metadata.suffix}"
         try:
             local_part = self._ensure_in_directory(part)
-            with private_file(Path(beside(str(path)))) as file:
-                file.write(facts_text(metadata).encode())
+            with create_private_file(Path(metadata_path_for(str(path)))) as file:
+                file.write(format_metadata(metadata).encode())
                 file.flush()
                 os.fsync(file.fileno())
             self._rename(local_part, path)
         except OSError as error:
-            raise refused(path, error) from error
+            raise cannot_write_error(path, error) from error
         return path
 
-    async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
+    async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
         """Store an additional file of a backup under the name ``file``, and return its path."""
         path = self.path / file
         try:
             self._rename(self._ensure_in_directory(part), path)
         except OSError as error:
-            raise refused(path, error) from error
+            raise cannot_write_error(path, error) from error
         return str(path)
 
     def _rename(self, local_part: Path, path: Path) -> None:
@@ -83,9 +83,9 @@ class BackupFolder:
         """
         if part.parent == self.path:
             return part
-        copy_path = self.spool.part(part.name)
+        copy_path = self.spool.part_path(part.name)
         try:
-            with part.open("rb") as source, private_file(copy_path) as copy:
+            with part.open("rb") as source, create_private_file(copy_path) as copy:
                 shutil.copyfileobj(source, copy, _CHUNK_BYTES)
                 copy.flush()
                 os.fsync(copy.fileno())
@@ -96,20 +96,24 @@ class BackupFolder:
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         """Return the backups of the given cluster, or of all clusters."""
-        return backups_in(self.path, cluster)
+        return list_local_backups(self.path, cluster)
 
     async def remove(self, file: str) -> None:
         """Delete a backup file and the files that belong to it."""
-        for name in files_of(file):
+        for name in backup_file_names(file):
             (self.path / name).unlink(missing_ok=True)
 
 
-def backups_in(directory: Path, cluster: str = "") -> tuple[StoredBackup, ...]:
+def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup, ...]:
     """Return the backups in a directory on the laptop, optionally only those of one cluster. Raises UsageError."""
     try:
-        paths = sorted(path for path in directory.iterdir() if belongs(path.name, cluster))
+        paths = sorted(path for path in directory.iterdir() if is_backup_of(path.name, cluster))
         return tuple(
-            kept(path.name, path.stat().st_size, _read_metadata_file(Path(beside(str(path))), MOST_FACTS_BYTES))
+            describe_stored_backup(
+                path.name,
+                path.stat().st_size,
+                _read_metadata_file(Path(metadata_path_for(str(path))), MAX_METADATA_BYTES),
+            )
             for path in paths
         )
     except OSError as error:
@@ -136,8 +140,8 @@ class LocalSnapshot:
 
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
-        name = beside(str(self._path))
-        return _read_metadata_file(Path(name), MOST_FACTS_BYTES) if name else b""
+        name = metadata_path_for(str(self._path))
+        return _read_metadata_file(Path(name), MAX_METADATA_BYTES) if name else b""
 
     @contextlib.contextmanager
     def _translated_errors(self) -> Iterator[None]:

@@ -4,32 +4,38 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 
-from orchestrator.core.backups.catalog import MOST_FACTS_BYTES, StoredBackup, belongs, beside, kept
-from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
+from orchestrator.core.backups.catalog import (
+    MAX_METADATA_BYTES,
+    StoredBackup,
+    describe_stored_backup,
+    is_backup_of,
+    metadata_path_for,
+)
+from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.text import to_int
-from orchestrator.core.timeouts import HASH_S, LOOK_S
+from orchestrator.core.timeouts import HASH_S, QUERY_S
 from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
 from orchestrator.ports import HostReadError, Remote
 
 
-async def backups_on(
+async def list_master_backups(
     remote: Remote, directory: str, scripts: Mapping[str, str], cluster: str = ""
 ) -> tuple[StoredBackup, ...]:
     """Return the backups in a directory on a master, optionally only those of one cluster. Raises UsageError."""
-    values: dict[str, str | tuple[str, ...]] = {"folder": directory, "bytes": str(MOST_FACTS_BYTES)}
-    script = Script(file="observe/backups.sh", values=values, timeout_s=LOOK_S)
+    values: dict[str, str | tuple[str, ...]] = {"folder": directory, "bytes": str(MAX_METADATA_BYTES)}
+    script = Script(file="observe/backups.sh", values=values, timeout_s=QUERY_S)
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
         reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
         raise UsageError(f"{remote.name}: cannot list {directory}: {reason}")
     lines = [line.split(b"\t", 2) for line in output.stdout.splitlines() if line.count(b"\t") == 2]
     backups = (
-        kept(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), metadata)
+        describe_stored_backup(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), metadata)
         for size, name, metadata in lines
     )
-    return tuple(backup for backup in backups if belongs(backup.file, cluster))
+    return tuple(backup for backup in backups if is_backup_of(backup.file, cluster))
 
 
 class MasterSnapshot:
@@ -41,7 +47,7 @@ class MasterSnapshot:
     async def size_bytes(self) -> int:
         """Return the size of the file. Raises UsageError if it cannot be read."""
         try:
-            size_bytes, _ = await self.measure(hashed=False)
+            size_bytes, _ = await self.measure(with_sha256=False)
         except HostReadError as error:
             raise UsageError(str(error)) from error
         return size_bytes
@@ -57,36 +63,36 @@ class MasterSnapshot:
 
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
-        path = beside(self._path)
+        path = metadata_path_for(self._path)
         if not path:
             return b""
-        output = await self._read_head(path, MOST_FACTS_BYTES)
+        output = await self._read_head(path, MAX_METADATA_BYTES)
         return output.stdout if output.exit_code == 0 else b""
 
     async def checksums(self) -> bytes | None:
         """Return the content of the snapshot's checksum file, or None if there is none. Raises OrchestratorError."""
-        path = f"{self._path}{CHECKSUM_ENDING}"
-        output = await self._read_head(path, MOST_CHECKSUM_BYTES)
+        path = f"{self._path}{CHECKSUM_SUFFIX}"
+        output = await self._read_head(path, MAX_CHECKSUM_BYTES)
         if output.failure:
             raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {output.detail}", suggest_retry())
         return output.stdout if output.exit_code == 0 else None
 
-    async def measure(self, *, hashed: bool = True) -> tuple[int, str]:
+    async def measure(self, *, with_sha256: bool = True) -> tuple[int, str]:
         """Return the file's size in bytes and its sha256, both computed on the host.
 
         The sha256 is empty unless ``with_sha256`` is set. Raises HostReadError.
         """
-        values: dict[str, str | tuple[str, ...]] = {"path": self._path, "hashed": "yes" if hashed else ""}
+        values: dict[str, str | tuple[str, ...]] = {"path": self._path, "hashed": "yes" if with_sha256 else ""}
         output = await self._query(Script(file="observe/measure.sh", values=values, timeout_s=HASH_S))
         words = output.text.split()
         if output.exit_code != 0 or "regular" not in words:
             reason = output.detail or output.stderr.decode("utf-8", "replace").strip() or "not a file"
             raise HostReadError(f"{self._remote.name}: cannot read {self._path}: {reason}")
-        return to_int(words[0]), words[-2] if hashed else ""
+        return to_int(words[0]), words[-2] if with_sha256 else ""
 
     async def _read_head(self, path: str, max_bytes: int) -> Output:
         values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(max_bytes)}
-        return await self._query(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
+        return await self._query(Script(file="observe/head.sh", values=values, timeout_s=QUERY_S))
 
     async def _query(self, script: Script) -> Output:
         return await self._remote.query(script.command(self._scripts[script.file]))

@@ -15,7 +15,7 @@ import obstore
 from obstore.exceptions import GenericError, PreconditionError
 from obstore.store import ObjectStore, from_url
 
-from orchestrator.core.backups.locations import Objects
+from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.core.text import format_duration, format_size, printable
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ _CAUSES = (
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class StoreTimeouts:
     """The time limits for an object store.
 
     Attributes:
@@ -68,7 +68,9 @@ class DownloadError(OSError):
     """A download cannot be resumed. The message gives the cause."""
 
 
-def open_client(location: Objects, timeout_s: float | None, pause_s: float, retries: int = 5) -> ObjectStore:
+def open_client(
+    location: ObjectStoreLocation, timeout_s: float | None, pause_s: float, retries: int = 5
+) -> ObjectStore:
     """Return a client whose requests time out after ``timeout_s``, or never if that is None.
 
     No connection is opened yet.
@@ -92,7 +94,7 @@ def open_client(location: Objects, timeout_s: float | None, pause_s: float, retr
     )
 
 
-async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterator[bytes]:
+async def download(client: ObjectStore, key: str, limits: StoreTimeouts) -> AsyncIterator[bytes]:
     """Yield an object in chunks, resuming if the connection breaks or stalls.
 
     Raises DownloadError or one of obstore's errors.
@@ -121,7 +123,7 @@ async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterat
         except GenericError as error:
             if total_bytes is None:  # the store has never responded, although obstore has retried
                 raise
-            cause = cause_of(error)
+            cause = describe_store_error(error)
         if (idle_s := time.monotonic() - last_progress_s) >= limits.give_up_s:
             raise DownloadError(
                 f"{cause}; nothing arrived for {format_duration(idle_s)}, after {format_size(done_bytes)}"
@@ -129,7 +131,7 @@ async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterat
         await asyncio.sleep(limits.pause_s)
 
 
-def cause_of(error: Exception) -> str:
+def describe_store_error(error: Exception) -> str:
     """Return the cause of an obstore error as one readable line, without the library's debug output."""
     summary, _, debug = str(error).partition("\n\nDebug source:")
     if status := re.search(r"status code: (\d{3}[^:\n]*)", summary):

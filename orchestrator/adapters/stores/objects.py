@@ -16,27 +16,27 @@ import obstore
 from obstore.exceptions import BaseError, PermissionDeniedError, UnauthenticatedError
 from obstore.store import ObjectStore
 
-from orchestrator.adapters.stores.object_client import Limits, cause_of, download, open_client
-from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
+from orchestrator.adapters.stores.object_client import StoreTimeouts, describe_store_error, download, open_client
+from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
-    FACTS_ENDING,
-    MOST_FACTS_BYTES,
+    MAX_METADATA_BYTES,
+    METADATA_SUFFIX,
     BackupMetadata,
-    FileFacts,
+    FileFingerprint,
     StoredBackup,
-    belongs,
-    beside,
-    facts_text,
-    files_of,
-    kept,
+    backup_file_names,
+    describe_stored_backup,
+    format_metadata,
+    is_backup_of,
+    metadata_path_for,
 )
-from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
-from orchestrator.core.backups.locations import Objects
+from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
+from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
-_PIECE_BYTES = 5 << 20
+_PART_BYTES = 5 << 20
 """The part size of an upload. It is the smallest that S3 accepts, because a broken connection repeats a whole part.
 S3's maximum of 10,000 parts then holds 48 GiB."""
 _CONCURRENT_PARTS = 4
@@ -47,7 +47,7 @@ _METADATA_SERVICE = "169.254.169.254"
 """The address of the instance metadata service, from which a cloud machine gets its identity."""
 
 
-class ObjectFiles:
+class ObjectStoreFiles:
     """A location in an object store.
 
     It implements ``ports.BackupStore`` if the location is a prefix, and ``ports.StoredSnapshot`` if it is one object.
@@ -55,9 +55,9 @@ class ObjectFiles:
     OrchestratorError.
     """
 
-    def __init__(self, location: Objects, limits: Limits | None = None) -> None:
+    def __init__(self, location: ObjectStoreLocation, limits: StoreTimeouts | None = None) -> None:
         self.progress_label = str(location)
-        self._location, self._limits = location, limits or Limits()
+        self._location, self._limits = location, limits or StoreTimeouts()
         with self._translated_errors(f"cannot use {location}"):
             self._store = open_client(location, self._limits.stalled_s, self._limits.pause_s)
 
@@ -69,33 +69,37 @@ class ObjectFiles:
     def _downloader(self) -> ObjectStore:
         return open_client(self._location, None, self._limits.pause_s)
 
-    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Upload a backup, then its metadata, and return the backup's address.
 
         An object appears only once it is complete, and counts as a backup only once its metadata exists.
         """
-        address = await self.store_companion(f"{name}{facts.ending}", part, facts.file, progress)
+        address = await self.store_companion(f"{name}{metadata.suffix}", part, metadata.file, progress)
         with self._translated_errors(f"{address} is stored and verified, but its metadata cannot be written"):
-            await obstore.put_async(self._store, self._key(f"{name}{FACTS_ENDING}"), facts_text(facts).encode())
+            await obstore.put_async(
+                self._store, self._key(f"{name}{METADATA_SUFFIX}"), format_metadata(metadata).encode()
+            )
         return address
 
-    async def store_companion(self, file: str, part: Path, facts: FileFacts | SnapshotFacts, progress: Progress) -> str:
+    async def store_companion(
+        self, file: str, part: Path, expected: FileFingerprint | SnapshotFacts, progress: Progress
+    ) -> str:
         """Upload a file, verify it by reading it back, and return its address. An existing object is refused."""
         address, key = self._location.child(file), self._key(file)
         with self._translated_errors(f"cannot store {address}"):
             await self._require_absent(key)
             chunks = _read_chunks(part, progress)
             await obstore.put_async(
-                self._uploader, key, chunks, chunk_size=_PIECE_BYTES, max_concurrency=_CONCURRENT_PARTS
+                self._uploader, key, chunks, chunk_size=_PART_BYTES, max_concurrency=_CONCURRENT_PARTS
             )
         try:
-            await compare(self._download(key), facts, self._location)
+            await verify_upload(self._download(key), expected, self._location)
         except WrongContentError:
             with self._translated_errors(f"{address} differs from the sent file, and cannot be removed"):
                 await obstore.delete_async(self._store, key)
             raise
         except (BaseError, OSError) as error:
-            raise unverified(str(address), facts, cause_of(error)) from error
+            raise unverified_upload_error(str(address), expected, describe_store_error(error)) from error
         return str(address)
 
     async def _require_absent(self, key: str) -> None:
@@ -114,8 +118,12 @@ class ObjectFiles:
             async for page in obstore.list(self._store, self._location.key or None):
                 for entry in page:
                     directory, file = posixpath.split(entry["path"])
-                    if directory == self._location.key and belongs(file, cluster):
-                        backups.append(kept(file, entry["size"], await self._read_metadata_file(beside(file))))
+                    if directory == self._location.key and is_backup_of(file, cluster):
+                        backups.append(
+                            describe_stored_backup(
+                                file, entry["size"], await self._read_metadata_file(metadata_path_for(file))
+                            )
+                        )
         return tuple(sorted(backups, key=lambda backup: backup.name))
 
     async def _read_metadata_file(self, name: str) -> bytes:
@@ -127,7 +135,7 @@ class ObjectFiles:
     async def remove(self, file: str) -> None:
         """Delete a backup object and the objects that belong to it."""
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
-            for name in files_of(file):
+            for name in backup_file_names(file):
                 with contextlib.suppress(FileNotFoundError):
                     await obstore.delete_async(self._store, self._key(name))
 
@@ -144,23 +152,21 @@ class ObjectFiles:
 
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata object, or empty bytes if it cannot be read."""
-        if key := beside(self._location.key):
+        if key := metadata_path_for(self._location.key):
             with contextlib.suppress(BaseError, OSError):
-                if (await obstore.head_async(self._store, key))["size"] <= MOST_FACTS_BYTES:
+                if (await obstore.head_async(self._store, key))["size"] <= MAX_METADATA_BYTES:
                     return bytes(await (await obstore.get_async(self._store, key)).bytes_async())
         return b""
 
     async def checksums(self) -> bytes | None:
         """Return the content of the snapshot's checksum file: None if there is none, empty bytes if it is too large."""
-        key = f"{self._location.key}{CHECKSUM_ENDING}"
-        with self._translated_errors(f"cannot read {self._location}{CHECKSUM_ENDING}"):
+        key = f"{self._location.key}{CHECKSUM_SUFFIX}"
+        with self._translated_errors(f"cannot read {self._location}{CHECKSUM_SUFFIX}"):
             try:
                 size_bytes = (await obstore.head_async(self._store, key))["size"]
             except (FileNotFoundError, PermissionDeniedError):  # without list permission, S3 denies a missing key
                 return None
-            return (
-                b"".join([chunk async for chunk in self._download(key)]) if size_bytes <= MOST_CHECKSUM_BYTES else b""
-            )
+            return b"".join([chunk async for chunk in self._download(key)]) if size_bytes <= MAX_CHECKSUM_BYTES else b""
 
     def _download(self, key: str) -> AsyncIterator[bytes]:
         return download(self._downloader, key, self._limits)
@@ -175,17 +181,19 @@ class ObjectFiles:
         except FileNotFoundError as error:
             raise UsageError(f"{context}: no such {'bucket' if 'NoSuchBucket' in str(error) else 'object'}") from error
         except (PermissionDeniedError, UnauthenticatedError) as error:
-            raise LoginError(f"{context}: the store refused: {cause_of(error)}; {_CREDENTIALS_HINT}") from error
+            raise LoginError(
+                f"{context}: the store refused: {describe_store_error(error)}; {_CREDENTIALS_HINT}"
+            ) from error
         except (BaseError, OSError) as error:
             if _METADATA_SERVICE in str(error):  # obstore tries this service last, if it finds no other credentials
                 raise LoginError(f"{context}: no credentials in the environment; {_CREDENTIALS_HINT}") from error
-            raise OrchestratorError(f"{context}: {cause_of(error)}", suggest_retry()) from error
+            raise OrchestratorError(f"{context}: {describe_store_error(error)}", suggest_retry()) from error
 
 
 async def _read_chunks(part: Path, progress: Progress) -> AsyncIterator[bytes]:
     done_bytes = 0
     with part.open("rb") as file:
-        while chunk := file.read(_PIECE_BYTES):
+        while chunk := file.read(_PART_BYTES):
             yield chunk
             done_bytes += len(chunk)
             progress(done_bytes)

@@ -8,8 +8,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncIterator
 
-from orchestrator.core.backups.catalog import FileFacts
-from orchestrator.core.backups.locations import Objects, Sftp
+from orchestrator.core.backups.catalog import FileFingerprint
+from orchestrator.core.backups.locations import ObjectStoreLocation, SftpLocation
 from orchestrator.errors import OrchestratorError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -21,7 +21,11 @@ class WrongContentError(OrchestratorError):
     """
 
 
-async def compare(chunks: AsyncIterator[bytes], expected: FileFacts | SnapshotFacts, location: Objects | Sftp) -> None:
+async def verify_upload(
+    chunks: AsyncIterator[bytes],
+    expected: FileFingerprint | SnapshotFacts,
+    location: ObjectStoreLocation | SftpLocation,
+) -> None:
     """Raise WrongContentError unless the chunks of the stored file have the expected size and sha256."""
     digest, size_bytes = hashlib.sha256(), 0
     async for chunk in chunks:
@@ -33,7 +37,7 @@ async def compare(chunks: AsyncIterator[bytes], expected: FileFacts | SnapshotFa
         )
 
 
-def unverified(address: str, expected: FileFacts | SnapshotFacts, cause: str) -> OrchestratorError:
+def unverified_upload_error(address: str, expected: FileFingerprint | SnapshotFacts, cause: str) -> OrchestratorError:
     """Return the error for a complete upload that could not be read back."""
     return OrchestratorError(
         f"{address} was uploaded, but cannot be read back: {cause}; "

@@ -14,23 +14,23 @@ from pathlib import Path
 
 import asyncssh
 
-from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
-from orchestrator.adapters.ssh.route import Endpoint, named
-from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
+from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
+from orchestrator.adapters.ssh.route import Endpoint, resolve_login_endpoint
+from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
-    FACTS_ENDING,
-    MOST_FACTS_BYTES,
+    MAX_METADATA_BYTES,
+    METADATA_SUFFIX,
     BackupMetadata,
-    FileFacts,
+    FileFingerprint,
     StoredBackup,
-    belongs,
-    beside,
-    facts_text,
-    files_of,
-    kept,
+    backup_file_names,
+    describe_stored_backup,
+    format_metadata,
+    is_backup_of,
+    metadata_path_for,
 )
-from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
-from orchestrator.core.backups.locations import Sftp
+from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
+from orchestrator.core.backups.locations import SftpLocation
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import (
     LoginError,
@@ -48,14 +48,14 @@ _CHUNK_BYTES = 4 << 20
 
 
 @contextlib.asynccontextmanager
-async def open_sftp(location: Sftp) -> AsyncIterator[SftpFiles]:
+async def open_sftp(location: SftpLocation) -> AsyncIterator[SftpFiles]:
     """Connect to an SFTP location and yield access to its files. Raises UnreachableError, LoginError or UsageError."""
     async with contextlib.AsyncExitStack() as stack:
-        connection = _make_connection(named(location.login), stack)
+        connection = _make_connection(resolve_login_endpoint(location.login), stack)
         try:
             await connection.open()
-            client = await stack.enter_async_context(await (await connection.connection()).start_sftp_client())
-        except NoAnswerError as error:
+            client = await stack.enter_async_context(await (await connection.ensure_connected()).start_sftp_client())
+        except SshError as error:
             error_class = LoginError if error.failure is Failure.LOGIN else UnreachableError
             raise error_class(error.detail, suggest_external("sftp", location.login)) from error
         except (asyncssh.Error, OSError) as error:
@@ -78,26 +78,26 @@ class SftpFiles:
     It implements ``ports.BackupStore`` if the location is a directory, and ``ports.StoredSnapshot`` if it is a file.
     """
 
-    def __init__(self, client: asyncssh.SFTPClient, location: Sftp) -> None:
+    def __init__(self, client: asyncssh.SFTPClient, location: SftpLocation) -> None:
         self.progress_label = str(location)
         self._client = client
         self._location = location
         self._base_path = location.path.removeprefix("~/") or "."  # a relative path starts at the home directory
 
-    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Upload and verify a backup, write its metadata file, and return the backup's address."""
-        return await self._upload(name, f"{name}{facts.ending}", part, facts.file, progress, facts)
+        return await self._upload(name, f"{name}{metadata.suffix}", part, metadata.file, progress, metadata)
 
-    async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
+    async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
         """Upload and verify an additional file of a backup, and return its address."""
-        return await self._upload(file, file, part, facts, progress)
+        return await self._upload(file, file, part, expected, progress)
 
     async def _upload(
         self,
         name: str,
         file_name: str,
         part: Path,
-        expected: FileFacts | SnapshotFacts,
+        expected: FileFingerprint | SnapshotFacts,
         progress: Progress,
         metadata: BackupMetadata | None = None,
     ) -> str:
@@ -116,12 +116,12 @@ class SftpFiles:
                 raise
         address = str(self._location.child(f"{name}.part"))
         try:
-            await compare(self._pieces(part_path), expected, self._location)
+            await verify_upload(self._read_chunks(part_path), expected, self._location)
         except WrongContentError:
             await self._discard(part_path)
             raise
         except (asyncssh.Error, OSError) as error:
-            raise unverified(address, expected, str(error)) from error
+            raise unverified_upload_error(address, expected, str(error)) from error
         with self._translated_errors(f"{address} is stored and verified, but cannot be renamed to {file_name}"):
             if metadata:
                 await self._write_metadata_file(name, metadata)
@@ -147,9 +147,9 @@ class SftpFiles:
             await _flush(file)
 
     async def _write_metadata_file(self, name: str, metadata: BackupMetadata) -> None:
-        path = self._path(f"{name}{FACTS_ENDING}")
+        path = self._path(f"{name}{METADATA_SUFFIX}")
         async with self._client.open(path, "wb", attrs=asyncssh.SFTPAttrs(permissions=0o600)) as file:
-            await file.write(facts_text(metadata).encode())
+            await file.write(format_metadata(metadata).encode())
             await _flush(file)
 
     async def _rename(self, old: str, new: str) -> None:
@@ -162,8 +162,12 @@ class SftpFiles:
         with self._translated_errors(f"{self._location}: cannot list the backups"):
             for entry in await self._client.readdir(self._base_path):
                 file = _decode_name(entry.filename)
-                if belongs(file, cluster):
-                    backups.append(kept(file, entry.attrs.size or 0, await self._read_metadata_file(beside(file))))
+                if is_backup_of(file, cluster):
+                    backups.append(
+                        describe_stored_backup(
+                            file, entry.attrs.size or 0, await self._read_metadata_file(metadata_path_for(file))
+                        )
+                    )
         return tuple(sorted(backups, key=lambda backup: backup.name))
 
     async def _read_metadata_file(self, name: str) -> bytes:
@@ -178,7 +182,7 @@ class SftpFiles:
     async def remove(self, file: str) -> None:
         """Delete a backup file and the files that belong to it."""
         with self._translated_errors(f"{self._location}: cannot remove {file}"):
-            for name in files_of(file):
+            for name in backup_file_names(file):
                 with contextlib.suppress(asyncssh.SFTPNoSuchFile):
                     await self._client.remove(self._path(name))
 
@@ -193,10 +197,10 @@ class SftpFiles:
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the file at this location in chunks."""
         with self._translated_errors(f"cannot read {self._location}"):
-            async for chunk in self._pieces(self._base_path):
+            async for chunk in self._read_chunks(self._base_path):
                 yield chunk
 
-    async def _pieces(self, path: str) -> AsyncIterator[bytes]:
+    async def _read_chunks(self, path: str) -> AsyncIterator[bytes]:
         async with self._client.open(path, "rb") as file:
             while chunk := await file.read(_CHUNK_BYTES):
                 assert isinstance(chunk, bytes)
@@ -204,23 +208,23 @@ class SftpFiles:
 
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
-        if path := beside(self._base_path):
+        if path := metadata_path_for(self._base_path):
             with contextlib.suppress(asyncssh.Error, OSError):
                 async with self._client.open(path, "rb") as file:
-                    content = await file.read(MOST_FACTS_BYTES)
+                    content = await file.read(MAX_METADATA_BYTES)
                     assert isinstance(content, bytes)
                     return content
         return b""
 
     async def checksums(self) -> bytes | None:
         """Return the snapshot's checksum file: None if there is none, and empty bytes if access is denied."""
-        path = f"{self._base_path}{CHECKSUM_ENDING}"
-        with self._translated_errors(f"cannot read {self._location}{CHECKSUM_ENDING}"):
+        path = f"{self._base_path}{CHECKSUM_SUFFIX}"
+        with self._translated_errors(f"cannot read {self._location}{CHECKSUM_SUFFIX}"):
             if not await self._client.isfile(path):
                 return None
             try:
                 async with self._client.open(path, "rb") as file:
-                    content = await file.read(MOST_CHECKSUM_BYTES)
+                    content = await file.read(MAX_CHECKSUM_BYTES)
             except asyncssh.SFTPPermissionDenied:
                 return b""
         assert isinstance(content, bytes)

@@ -10,26 +10,26 @@ from pathlib import Path
 
 from orchestrator.errors import RefusedError, UsageError, suggest_external
 from orchestrator.etcd.bbolt import CorruptError, Database
-from orchestrator.etcd.keyspace import Keyspace, survey
-from orchestrator.etcd.live import Consumer
+from orchestrator.etcd.keyspace import Keyspace, scan_keyspace
+from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import (
-    Digest,
-    Reading,
+    FileDigest,
+    ParsedSnapshot,
     SnapshotError,
     body_bytes,
-    digest,
+    check_size,
+    hash_file,
     read_snapshot,
-    refuse_strange_size,
 )
 from orchestrator.etcd.verify import Verification, verify
 
 
 def open_snapshot(
     path: Path,
-    *consumers: Consumer,
+    *consumers: KeyConsumer,
     allow_unhashed: bool = False,
     progress: Callable[[int], None] | None = None,
-) -> Reading:
+) -> ParsedSnapshot:
     """Read a snapshot and pass every live key to the consumers.
 
     ``progress`` is called with the number of bytes hashed so far. Raises UsageError if the file cannot be opened, and
@@ -46,7 +46,7 @@ def open_snapshot(
         hash_thread.join()
 
 
-def open_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
+def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
     """Return an index of all keys in a snapshot. The file is not verified, which would take ten times longer.
 
     ``progress`` is called with the number of bytes read so far. Raises UsageError if the file cannot be opened, and
@@ -55,11 +55,11 @@ def open_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | 
     """
     buffer = _map_file(path)
     try:
-        refuse_strange_size(buffer)
+        check_size(buffer)
         body = buffer[: body_bytes(len(buffer))]
         with suppress(CorruptError):  # try without skipping first: checking for damaged pages takes twice as long
-            return survey(Database(body), report=progress)
-        return survey(Database(body, skipped), report=progress)
+            return scan_keyspace(Database(body), report=progress)
+        return scan_keyspace(Database(body, skipped), report=progress)
     except (CorruptError, SnapshotError) as error:
         raise RefusedError(
             f"snapshot {path}: {error}", suggest_external("orchestrator", "snapshot", "verify", str(path))
@@ -72,12 +72,12 @@ class _HashThread(threading.Thread):
     def __init__(self, buffer: memoryview, progress: Callable[[int], None] | None) -> None:
         super().__init__(daemon=True)
         self._buffer, self._progress = buffer, progress
-        self._digest: Digest | None = None
+        self._digest: FileDigest | None = None
 
     def run(self) -> None:
-        self._digest = digest(self._buffer, self._progress)
+        self._digest = hash_file(self._buffer, self._progress)
 
-    def result(self) -> Digest:
+    def result(self) -> FileDigest:
         """Wait for the digest and return it."""
         self.join()
         assert self._digest is not None

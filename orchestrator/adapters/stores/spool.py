@@ -25,7 +25,7 @@ _CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
 """Deletes the directory `$1` once the shell's standard input closes, which happens however this process exits."""
 
 
-def private_file(path: Path) -> BinaryIO:
+def create_private_file(path: Path) -> BinaryIO:
     """Create and open a file that only its owner can read.
 
     An existing file is deleted first, because it could be a symbolic link or belong to another user.
@@ -42,9 +42,9 @@ class Spool:
         try:
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
-            raise refused(path, error) from error
+            raise cannot_write_error(path, error) from error
 
-    def part(self, name: str) -> Path:
+    def part_path(self, name: str) -> Path:
         """Return the path of a download's part file. Its suffix keeps it from being mistaken for a backup."""
         return self.path / f"{name}.part"
 
@@ -52,7 +52,7 @@ class Spool:
         """Return the free space on the directory's disk."""
         return shutil.disk_usage(self.path).free
 
-    def why_no_room(self, size_bytes: int) -> str:
+    def disk_space_problem(self, size_bytes: int) -> str:
         """Return a message if a file of this size does not fit on the disk, or else an empty string."""
         free_bytes = self.free_bytes()
         if size_bytes <= free_bytes:
@@ -60,39 +60,39 @@ class Spool:
         return f"it needs {format_size(size_bytes)}, but {self.path} has {format_size(free_bytes)} free"
 
     async def receive(
-        self, name: str, chunks: AsyncIterator[bytes], moved: Callable[[int], None], most_bytes: int | None = None
+        self, name: str, chunks: AsyncIterator[bytes], progress: Callable[[int], None], max_bytes: int | None = None
     ) -> str:
         """Write the chunks to the part file and return their sha256.
 
         ``progress`` is called with the number of bytes written so far. Raises OrchestratorError if more than
         ``max_bytes`` arrive.
         """
-        part = self.part(name)
+        part = self.part_path(name)
         digest, done_bytes = hashlib.sha256(), 0
         try:
-            with private_file(part) as file:
+            with create_private_file(part) as file:
                 async for chunk in chunks:
                     done_bytes += len(chunk)
-                    if most_bytes is not None and done_bytes > most_bytes:
+                    if max_bytes is not None and done_bytes > max_bytes:
                         raise OrchestratorError(
-                            f"{name} is longer than its announced size, {most_bytes} bytes", suggest_retry()
+                            f"{name} is longer than its announced size, {max_bytes} bytes", suggest_retry()
                         )
                     file.write(chunk)
                     digest.update(chunk)
-                    moved(done_bytes)
+                    progress(done_bytes)
                 file.flush()
                 os.fsync(file.fileno())
         except OSError as error:
-            raise refused(part, error) from error
+            raise cannot_write_error(part, error) from error
         return digest.hexdigest()
 
     def discard(self, name: str) -> None:
         """Delete a part file, if there is one."""
-        self.part(name).unlink(missing_ok=True)
+        self.part_path(name).unlink(missing_ok=True)
 
 
 @contextlib.contextmanager
-def passing_spool(parent: Path) -> Iterator[Spool]:
+def temporary_spool(parent: Path) -> Iterator[Spool]:
     """Yield a spool under ``parent`` that is deleted afterwards, even if this process is killed.
 
     A snapshot contains every Secret of its cluster, so spools that a power failure left behind are deleted first. A
@@ -149,6 +149,6 @@ def _lock_directory(directory: Path, *, wait: bool = False) -> Iterator[bool]:
         os.close(handle)
 
 
-def refused(path: Path, error: OSError) -> UsageError:
+def cannot_write_error(path: Path, error: OSError) -> UsageError:
     """Return the error to raise when ``path`` cannot be written."""
     return UsageError(f"cannot write {path}: {error.strerror}")

@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from orchestrator.adapters.source import FileSource
+from orchestrator.adapters.push_source import FileSource
 from orchestrator.adapters.stores.master import MasterSnapshot
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import new_attempt
+from orchestrator.app.session.ids import new_attempt_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
-from orchestrator.core.plans.steps import script_of
+from orchestrator.core.plans.steps import step_script
 from orchestrator.etcd.snapshot import SnapshotError, SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import HostReadError, Remote
@@ -31,7 +31,7 @@ class NoSnapshotError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Making:
+class RemoteSnapshotJob:
     """The creation of one snapshot on one master.
 
     All methods raise NoSnapshotError if they fail.
@@ -42,30 +42,30 @@ class Making:
 
     cluster: Cluster
     remote: Remote
-    folder: str
+    directory: str
     attempt: str
 
-    async def act(self, step: str, script: Script) -> None:
+    async def run_step(self, step: str, script: Script) -> None:
         """Run one step on the master."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"the snapshot failed: {outcome.last_line}")
 
-    async def send(self, path: Path, name: str) -> None:
+    async def upload(self, path: Path, name: str) -> None:
         """Upload a file from the laptop to the run's directory on the master."""
         source, host = FileSource(path), self.remote.name
         on_progress = partial(self.cluster.reporter.transfer_progress, host, total_bytes=source.size_bytes)
-        outcome = await self.remote.push(source, f"{self.folder}/{name}", "", self.attempt, on_progress)
+        outcome = await self.remote.push(source, f"{self.directory}/{name}", "", self.attempt, on_progress)
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"cannot copy {path}: {outcome.last_line}")
 
-    async def bring(self, spool: Spool, name: str) -> SnapshotFacts:
+    async def download(self, spool: Spool, name: str) -> SnapshotFacts:
         """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
-        path = f"{self.folder}/safety.db"
+        path = f"{self.directory}/safety.db"
         try:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
             spool.discard(name)  # an earlier download from another master may have left this file
-            if reason := spool.why_no_room(size_bytes):
+            if reason := spool.disk_space_problem(size_bytes):
                 raise NoSnapshotError(f"its snapshot does not fit: {reason}")
             received = await spool.receive(
                 name,
@@ -76,29 +76,29 @@ class Making:
             raise NoSnapshotError(str(error)) from error
         if received != sha256:
             raise NoSnapshotError("the received file differs from the sent one: wrong sha256")
-        return _verify_snapshot(spool.part(name))
+        return _verify_snapshot(spool.part_path(name))
 
 
 @asynccontextmanager
-async def made_on(cluster: Cluster, facts: HostFacts, run: str) -> AsyncIterator[Making]:
+async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> AsyncIterator[RemoteSnapshotJob]:
     """Prepare a master for taking a snapshot, and yield the job.
 
     On exit the master's copy is deleted, because it contains every Secret of the cluster. Raises NoSnapshotError.
     """
-    host, attempt = facts.host, new_attempt(1)
+    host, attempt = facts.host, new_attempt_name(1)
     remote, state_directory = cluster.remotes[host], cluster.inventory.host(host).paths.state
     if facts.machine.state_disk and facts.machine.state_disk.free_bytes < facts.volume.data_bytes:
         raise NoSnapshotError(f"not enough free space in {state_directory} for a copy of its data")
     settle_result = await remote.settle(run, attempt, _SETTLE_S)
     if not settle_result.ok:
         raise NoSnapshotError(settle_result.detail or "another run is in progress there")
-    job = Making(cluster, remote, f"{state_directory}/{run}", attempt)
+    job = RemoteSnapshotJob(cluster, remote, f"{state_directory}/{run}", attempt)
     try:
-        await remote.run_action(_SWEEP, attempt, cluster.command(Script(file=script_of(_SWEEP))))
+        await remote.run_action(_SWEEP, attempt, cluster.command(Script(file=step_script(_SWEEP))))
         yield job
     finally:
-        snapshot = f"{job.folder}/safety.db"
-        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{job.folder}/etcd"))
+        snapshot = f"{job.directory}/safety.db"
+        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{job.directory}/etcd"))
         outcome = await remote.run_action("backup.remove", attempt, command)
         if outcome.result is not ActionResult.DONE:
             cluster.reporter.note(f"{host}: could not delete {snapshot}: {outcome.detail}")
@@ -112,4 +112,4 @@ def _verify_snapshot(part: Path) -> SnapshotFacts:
         raise NoSnapshotError(
             error.message.replace(f"snapshot {part}: ", "").removesuffix(f"; {error.remedy}")
         ) from error
-    return facts.model_copy(update=reader.result().origin)
+    return facts.model_copy(update=reader.result().cluster_facts)

@@ -7,37 +7,37 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from orchestrator.adapters.stores.directory import BackupFolder
+from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.backups.remote_snapshot import NoSnapshotError, made_on
+from orchestrator.app.backups.remote_snapshot import NoSnapshotError, remote_snapshot_job
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import new_run
+from orchestrator.app.session.ids import new_run_id
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata, describe_backup
 from orchestrator.core.backups.salvage import (
-    LOG_BYTES_MAX,
-    Candidate,
-    by_length,
-    look_at_log,
+    MAX_WAL_FILE_BYTES,
+    SalvageCandidate,
+    rank_candidates,
     read_candidate,
     salvage_values,
+    wal_end_query,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.needs import program_values
+from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Script
-from orchestrator.core.plans.steps import script_of
-from orchestrator.engine.observe import Seen
+from orchestrator.core.plans.steps import step_script
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
 
-ETCD, SALVAGE, DATABASE = "stage.etcd", "backup.salvage", "backup.database"
+STAGE_ETCD_STEP, SALVAGE_STEP, DATABASE_STEP = "stage.etcd", "backup.salvage", "backup.database"
 """The names of the salvage steps on a host. Each step runs the script with the same name."""
 
 
 @dataclass(frozen=True, slots=True)
-class Salvaged:
+class SalvageResult:
     """The result of a salvage.
 
     Attributes:
@@ -47,13 +47,13 @@ class Salvaged:
     """
 
     path: Path
-    facts: BackupMetadata
-    candidates: tuple[Candidate, ...]
+    metadata: BackupMetadata
+    candidates: tuple[SalvageCandidate, ...]
     failed: Mapping[str, str]
-    silent: Mapping[str, str]
+    unreachable: Mapping[str, str]
 
 
-async def salvage(cluster: Cluster, path: Path, only: str | None, etcd: Path | None = None) -> Salvaged:
+async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Path | None = None) -> SalvageResult:
     """Write a snapshot of the best surviving data to ``path``, which must end in `.db`.
 
     ``only_host`` restricts the choice to one master, and ``etcd`` is a binary to upload and use there. If no member's
@@ -63,12 +63,12 @@ async def salvage(cluster: Cluster, path: Path, only: str | None, etcd: Path | N
     OrchestratorError if no master has data that etcd can open.
     """
     observation, at_utc = await _observe_masters(cluster), cluster.clock.now_utc()
-    facts_by_host, unreachable = observation.views, observation.reasons
-    candidates, failed = await _find_candidates(cluster, facts_by_host, only)
-    directory, run = BackupFolder(path.parent), new_run(cluster.clock)
+    facts_by_host, unreachable = observation.facts_by_host, observation.reasons
+    candidates, failed = await _find_candidates(cluster, facts_by_host, only_host)
+    directory, run = BackupDirectory(path.parent), new_run_id(cluster.clock)
     for candidate in candidates:
         facts = facts_by_host[candidate.host]
-        cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.words}")
+        cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.description}")
         try:
             snapshot = await _salvage_member(cluster, facts, candidate, directory.spool, path.stem, run, etcd)
         except NoSnapshotError as error:
@@ -76,8 +76,8 @@ async def salvage(cluster: Cluster, path: Path, only: str | None, etcd: Path | N
             cluster.reporter.note(f"{candidate.host}: {error}")
         else:
             metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, candidate.end.cluster_id)
-            await directory.store(path.stem, directory.spool.part(path.stem), metadata, lambda _: None)
-            return Salvaged(path, metadata, candidates, failed, unreachable)
+            await directory.store(path.stem, directory.spool.part_path(path.stem), metadata, lambda _: None)
+            return SalvageResult(path, metadata, candidates, failed, unreachable)
         finally:
             directory.spool.discard(path.stem)
     usable = {
@@ -85,13 +85,13 @@ async def salvage(cluster: Cluster, path: Path, only: str | None, etcd: Path | N
         for host in failed
         if facts_by_host[host].member.config and facts_by_host[host].volume.database_bytes
     }
-    usable = {host: facts for host, facts in usable.items() if only or not facts.member.is_newborn}
+    usable = {host: facts for host, facts in usable.items() if only_host or not facts.member.started_new_cluster}
     try:
         if best := await _fetch_best_database(cluster, usable, directory.spool, path.stem, failed):
             host, snapshot = best
             metadata = describe_backup(cluster.inventory.cluster, at_utc, facts_by_host[host], snapshot)
-            await directory.store(path.stem, directory.spool.part(f"{path.stem}-{host}"), metadata, lambda _: None)
-            return Salvaged(path, metadata, candidates, failed, unreachable)
+            await directory.store(path.stem, directory.spool.part_path(f"{path.stem}-{host}"), metadata, lambda _: None)
+            return SalvageResult(path, metadata, candidates, failed, unreachable)
     finally:
         for host in usable:
             directory.spool.discard(f"{path.stem}-{host}")
@@ -107,15 +107,17 @@ async def _fetch_best_database(
     If a master's database is unusable, the reason is appended to its entry in ``failed``.
     """
     intact: dict[str, SnapshotFacts] = {}
-    run = new_run(cluster.clock)
+    run = new_run_id(cluster.clock)
     for host, facts in facts_by_host.items():
         assert facts.member.config is not None
         cluster.reporter.note(f"reading the database of {host}, without its WAL")
         values = {"member": facts.member.config.member_path}
         try:
-            async with made_on(cluster, facts, run) as job:
-                await job.act(DATABASE, Script(file=script_of(DATABASE), values={**values}, timeout_s=timeouts.COPY_S))
-                intact[host] = await job.bring(spool, f"{name}-{host}")
+            async with remote_snapshot_job(cluster, facts, run) as job:
+                await job.run_step(
+                    DATABASE_STEP, Script(file=step_script(DATABASE_STEP), values={**values}, timeout_s=timeouts.COPY_S)
+                )
+                intact[host] = await job.download(spool, f"{name}-{host}")
         except NoSnapshotError as error:
             failed[host] += f"; its database: {error}"
     if len({snapshot.kube_system_uid for snapshot in intact.values()}) > 1:
@@ -123,49 +125,49 @@ async def _fetch_best_database(
     return max(intact.items(), key=lambda item: (item[1].consistent_index or 0, item[1].revision), default=None)
 
 
-async def _observe_masters(cluster: Cluster) -> Seen:
+async def _observe_masters(cluster: Cluster) -> Observation:
     """Gather facts from the masters, some of which may be unreachable.
 
     Raises LockedError during a run, and RefusedError if the cluster has a quorum.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(observation)
-    refusals.refuse_ambiguous(observation)
-    if any(facts.member.has_quorum for facts in observation.views.values()):
+    refusals.refuse_ambiguous_etcd(observation)
+    if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
         raise RefusedError("the members have a quorum: take a backup instead", suggest_command("backup", "--to", "."))
     return observation
 
 
 async def _find_candidates(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], only_host: str | None
-) -> tuple[tuple[Candidate, ...], dict[str, str]]:
+) -> tuple[tuple[SalvageCandidate, ...], dict[str, str]]:
     """Return the masters that have data, the best first, and the reason why each other master has none.
 
     Raises RefusedError.
     """
-    newborn = {name for name, facts in facts_by_host.items() if facts.member.is_newborn}
+    newborn = {name for name, facts in facts_by_host.items() if facts.member.started_new_cluster}
     queried = [
         facts
         for name, facts in facts_by_host.items()
         if only_host == name or (only_host is None and name not in newborn)
     ]
-    candidates: list[Candidate] = []
+    candidates: list[SalvageCandidate] = []
     failed = {} if only_host else dict.fromkeys(newborn, "its etcd has started a new cluster")
     cluster.reporter.note(f"reading the end of etcd's WAL on {', '.join(facts.host for facts in queried)}")
     ends = await asyncio.gather(*(_read_wal_end(cluster, facts) for facts in queried))
     for facts, end in zip(queried, ends, strict=True):
-        if isinstance(end, Candidate):
+        if isinstance(end, SalvageCandidate):
             candidates.append(end)
         else:
             failed[facts.host] = str(end)
-    return by_length(candidates), failed
+    return rank_candidates(candidates), failed
 
 
-async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> Candidate | NoSnapshotError:
+async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | NoSnapshotError:
     """Read the last entry of a member's WAL. If that fails, return the error instead of raising it."""
     if facts.member.config is None:
         return NoSnapshotError("its etcd configuration cannot be read")
-    output = await cluster.query(facts.host, look_at_log(facts.member.config), LOG_BYTES_MAX)
+    output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)
     if output.exit_code != 0:
         printed = output.stdout[:200].decode("utf-8", "replace").strip()
         return NoSnapshotError(output.detail or printed or str(output.failure))
@@ -178,7 +180,7 @@ async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> Candidate | NoSna
 async def _salvage_member(
     cluster: Cluster,
     facts: HostFacts,
-    candidate: Candidate,
+    candidate: SalvageCandidate,
     spool: Spool,
     name: str,
     run: str,
@@ -187,13 +189,18 @@ async def _salvage_member(
     """Salvage one member's data into the spool's temporary file ``name``. Raises NoSnapshotError."""
     etcd = facts.member.config
     assert etcd is not None
-    async with made_on(cluster, facts, run) as job:
-        binary = etcd.program if etcd.program and not local_binary else f"{job.folder}/etcd"
+    async with remote_snapshot_job(cluster, facts, run) as job:
+        binary = etcd.program if etcd.program and not local_binary else f"{job.directory}/etcd"
         if local_binary:
-            await job.send(local_binary, "etcd")
+            await job.upload(local_binary, "etcd")
         if binary != etcd.program:
-            staging_values = program_values(etcd, binary, is_brought=bool(local_binary))
-            await job.act(ETCD, Script(file=script_of(ETCD), values={**staging_values}, timeout_s=timeouts.COPY_S))
+            staging_values = etcd_binary_values(etcd, binary, is_supplied=bool(local_binary))
+            await job.run_step(
+                STAGE_ETCD_STEP,
+                Script(file=step_script(STAGE_ETCD_STEP), values={**staging_values}, timeout_s=timeouts.COPY_S),
+            )
         values = salvage_values(candidate, etcd, binary)
-        await job.act(SALVAGE, Script(file=script_of(SALVAGE), values=values, timeout_s=timeouts.COPY_S))
-        return await job.bring(spool, name)
+        await job.run_step(
+            SALVAGE_STEP, Script(file=step_script(SALVAGE_STEP), values=values, timeout_s=timeouts.COPY_S)
+        )
+        return await job.download(spool, name)

@@ -9,20 +9,25 @@ from pathlib import Path
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_run
-from orchestrator.app.session.plan_header import brief, plan_with_header
-from orchestrator.app.sources.schedules import look_at_schedules
+from orchestrator.app.session.ids import laptop_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.app.sources.schedules import query_schedules
 from orchestrator.core.backups.schedule_status import MasterSchedule
-from orchestrator.core.backups.schedules import Terms, diff, started_unit, wanted
+from orchestrator.core.backups.schedules import (
+    ScheduleSettings,
+    diff_schedule_files,
+    on_failure_unit,
+    render_schedule_files,
+)
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.plans.schedule import Scheduling
-from orchestrator.core.plans.steps import look
+from orchestrator.core.plans.schedule import SchedulePlanner
+from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import one_per_line, printable
 from orchestrator.errors import OrchestratorError, RefusedError, UnreachableError, UsageError, suggest_retry
 
 
 @dataclass(frozen=True, slots=True)
-class Schedules:
+class ScheduleChange:
     """A change of the backup schedules that the operator has yet to confirm.
 
     Attributes:
@@ -34,39 +39,49 @@ class Schedules:
     diffs: tuple[str, ...]
 
 
-async def plan_schedule(cluster: Cluster, terms: Terms | None, inventory_path: Path) -> Schedules:
+async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, inventory_path: Path) -> ScheduleChange:
     """Plan the installation of a backup schedule, or its removal if ``terms`` is None.
 
     This changes nothing on the hosts. Raises RefusedError.
     """
-    cluster.refuse_silent_masters()
+    cluster.require_masters_connected()
     masters = {host.name for host in cluster.inventory.masters}
     observation = await cluster.observe(masters)
     refusals.refuse_claimed(observation)
-    refusals.refuse_blocked(fault for facts in observation.views.values() for fault in facts.faults)
-    installed, unreachable = await look_at_schedules(cluster)
+    refusals.refuse_blocked(fault for facts in observation.facts_by_host.values() for fault in facts.faults)
+    installed, unreachable = await query_schedules(cluster)
     if unreachable:
         reasons = [f"{host}: {reason}" for host, reason in unreachable.items()]
         raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
     templates = read_templates()
     desired: dict[str, dict[str, str]] = {name: {} for name in masters}
     if terms:
-        if terms.on > len(masters):
-            raise UsageError(f"--on {terms.on}: the inventory has {len(masters)} masters")
-        desired = wanted(cluster.inventory, observation.views, cluster.distro, cluster.scripts, templates, terms)
+        if terms.master_count > len(masters):
+            raise UsageError(f"--on {terms.master_count}: the inventory has {len(masters)} masters")
+        desired = render_schedule_files(
+            cluster.inventory, observation.facts_by_host, cluster.distro, cluster.scripts, templates, terms
+        )
     _require_systemd(installed, desired)
     if terms:
         await _require_ready_hosts(cluster, [name for name, files in desired.items() if files], terms)
     changing = {name: files for name, files in desired.items() if _differs(installed[name], files)}
-    diffs = tuple(line for name in sorted(changing) for line in diff(installed[name].files, desired[name], name))
-    if not changing:
-        return Schedules(None, ())
-    run = new_run(cluster.clock)
-    phases = Scheduling(cluster.inventory, observation.views, changing, run, laptop()).phases()
-    plan = plan_with_header(
-        cluster, "schedule", run, observation.views, phases, brief(5), inventory_path=str(inventory_path)
+    diffs = tuple(
+        line for name in sorted(changing) for line in diff_schedule_files(installed[name].files, desired[name], name)
     )
-    return Schedules(plan, diffs)
+    if not changing:
+        return ScheduleChange(None, ())
+    run = new_run_id(cluster.clock)
+    phases = SchedulePlanner(cluster.inventory, observation.facts_by_host, changing, run, laptop_name()).phases()
+    plan = assemble_plan(
+        cluster,
+        "schedule",
+        run,
+        observation.facts_by_host,
+        phases,
+        no_outage_estimate(5),
+        inventory_path=str(inventory_path),
+    )
+    return ScheduleChange(plan, diffs)
 
 
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
@@ -79,14 +94,16 @@ def _require_systemd(installed: dict[str, MasterSchedule], desired: dict[str, di
             raise RefusedError(f"{name} has no systemd and cannot run timers: run `orchestrator backup` from cron")
 
 
-async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Terms) -> None:
+async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: ScheduleSettings) -> None:
     """Raise RefusedError unless every named host can take scheduled backups safely.
 
     A host is not ready if other users could modify its backups, if it cannot encrypt them, or if it lacks the systemd
     unit that should be started when a backup fails.
     """
-    unit = started_unit(terms.on_failure, cluster.inventory.cluster)
-    script = look("backup/is_ready.sh", {"folder": terms.folder, "on_failure": unit, "recipients": terms.recipients})
+    unit = on_failure_unit(terms.on_failure, cluster.inventory.cluster)
+    script = query_script(
+        "backup/is_ready.sh", {"folder": terms.directory, "on_failure": unit, "recipients": terms.age_options}
+    )
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
     for name, output in zip(names, outputs, strict=True):
         if output.failure or output.exit_code != 0:

@@ -9,39 +9,48 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any
 
-from orchestrator.adapters.stores.archive import read_files, write_archive
-from orchestrator.adapters.stores.packed import write_encrypted
+from orchestrator.adapters.stores.archive import read_host_archive, write_archive
+from orchestrator.adapters.stores.codec import write_encrypted
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.backups.catalog import SECRETS_ENDING
-from orchestrator.core.backups.host_files import BYTES_MAX, Archived, HostFile, Kind, about, faults
+from orchestrator.core.backups.catalog import SECRETS_SUFFIX
+from orchestrator.core.backups.host_files import (
+    MAX_HOST_FILES_BYTES,
+    FileKind,
+    HostFile,
+    StoredArchive,
+    describe_archive,
+    find_unsafe_paths,
+)
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.plans.steps import look
+from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_size, strip_controls, truncate_list
-from orchestrator.engine.observe import why_silent
+from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
 from orchestrator.ports import BackupStore
 
 
-async def keep_secrets(
+async def store_secrets_archive(
     cluster: Cluster,
     store: BackupStore,
     spool: Spool,
     facts_by_host: Mapping[str, HostFacts],
     backup: tuple[str, str],
     recipients: tuple[Any, ...],
-) -> Archived:
+) -> StoredArchive:
     """Store one archive with the files of all masters next to a backup.
 
     ``backup`` is the name and the time of that backup. Unreachable masters are left out. Raises UnprovenError if no
     master provides its files, and OrchestratorError if the store rejects the archive.
     """
     name, at_utc = backup
-    hosts = cluster.inventory.stopped
+    hosts = cluster.inventory.hosts_to_stop
     cluster.reporter.note(f"reading configuration, certificates and keys of {', '.join(host.name for host in hosts)}")
     directories = {
-        host.name: cluster.distro.files(host, facts_by_host[host.name]) for host in hosts if host.name in facts_by_host
+        host.name: cluster.distro.config_paths(host, facts_by_host[host.name])
+        for host in hosts
+        if host.name in facts_by_host
     }
     files, failed = await _read_hosts(cluster, directories)
     failed |= {host.name: "no answer" for host in hosts if host.name not in directories}
@@ -51,32 +60,34 @@ async def keep_secrets(
             f"the snapshot is stored, but no master's files could be read: {reasons}", suggest_command("check")
         )
     specifications = filter(None, await asyncio.gather(*(_read_specification(cluster, host) for host in files)))
-    file_name = f"{name}{SECRETS_ENDING}"
+    file_name = f"{name}{SECRETS_SUFFIX}"
     try:
-        description = about(
+        description = describe_archive(
             cluster.inventory.cluster, at_utc, facts_by_host.values(), {host: directories[host] for host in files}
         )
         file_facts = write_encrypted(
-            write_archive(description, files, specifications), spool.part(file_name), recipients
+            write_archive(description, files, specifications), spool.part_path(file_name), recipients
         )
-        path = await store.store_companion(file_name, spool.part(file_name), file_facts, lambda _: None)
+        path = await store.store_companion(file_name, spool.part_path(file_name), file_facts, lambda _: None)
     finally:
         spool.discard(file_name)
-    return Archived(path, file_facts.size_bytes, {host: len(host_files) for host, host_files in files.items()}, failed)
+    return StoredArchive(
+        path, file_facts.size_bytes, {host: len(host_files) for host, host_files in files.items()}, failed
+    )
 
 
 async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
     """Return the cluster specification that the vendor's agent prints, or None if there is no agent or it fails."""
-    script = cluster.distro.specification(cluster.inventory.host(host))
+    script = cluster.distro.specification_query(cluster.inventory.host(host))
     if script is None:
         return None
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        fallback = why_silent(output) if output.failure else f"exit {output.exit_code}"
+        fallback = unreachable_reason(output) if output.failure else f"exit {output.exit_code}"
         reason = (_stderr_lines(output) or [fallback])[-1]
         cluster.reporter.note(f"{host}: the agent's cluster specification is not archived: {reason}")
         return None
-    return HostFile(f"/{host}.specification.yml", Kind.FILE, 0o600, content=output.stdout)
+    return HostFile(f"/{host}.specification.yml", FileKind.FILE, 0o600, content=output.stdout)
 
 
 async def _read_hosts(
@@ -95,19 +106,19 @@ async def _read_hosts(
 
 async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) -> tuple[HostFile, ...] | str:
     """Return the files in a master's directories, or the reason why they cannot be read."""
-    output = await cluster.query(host, look("backup/files.sh", {"paths": directories}), BYTES_MAX)
+    output = await cluster.query(host, query_script("backup/files.sh", {"paths": directories}), MAX_HOST_FILES_BYTES)
     if output.failure is Failure.TOO_LONG:
-        return f"more than {format_size(BYTES_MAX)} below {', '.join(directories)}"
+        return f"more than {format_size(MAX_HOST_FILES_BYTES)} below {', '.join(directories)}"
     stderr_lines = _stderr_lines(output)
     if output.exit_code != 0:
-        return stderr_lines[-1] if stderr_lines else why_silent(output)
+        return stderr_lines[-1] if stderr_lines else unreachable_reason(output)
     for line in truncate_list(stderr_lines):
         cluster.reporter.note(f"{host}: {line}")
     try:
-        files = read_files(output.stdout)
+        files = read_host_archive(output.stdout)
     except ValueError as error:
         return str(error)
-    return next(faults(files, directories), files)
+    return next(find_unsafe_paths(files, directories), files)
 
 
 def _stderr_lines(output: Output) -> list[str]:

@@ -8,33 +8,44 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from orchestrator.adapters.stores.packed import Packing, pack
+from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.backups.remote_snapshot import NoSnapshotError, made_on
-from orchestrator.app.backups.secrets import keep_secrets
+from orchestrator.app.backups.remote_snapshot import NoSnapshotError, remote_snapshot_job
+from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import new_run
+from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
-from orchestrator.core.backups.catalog import BackupMetadata, describe_backup, members_to_ask, name_of, to_remove
-from orchestrator.core.backups.consistency import Content, SameContent, common_of, compare
-from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.catalog import (
+    BackupMetadata,
+    backup_candidates,
+    backups_to_remove,
+    describe_backup,
+    make_backup_name,
+)
+from orchestrator.core.backups.consistency import (
+    ConsistencyResult,
+    SnapshotDigest,
+    compare_snapshots,
+    find_comparison_point,
+)
+from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.plans.steps import script_of
-from orchestrator.engine.observe import Seen
+from orchestrator.core.plans.steps import step_script
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, UnprovenError, suggest_command
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import BackupStore
 
-TAKE = "backup.take"
+TAKE_STEP = "backup.take"
 """The name of the step that takes a snapshot on a host. The step runs the script with the same name."""
 
 
 @dataclass(frozen=True, slots=True)
-class Backup:
+class BackupResult:
     """The result of a backup.
 
     Attributes:
@@ -45,16 +56,16 @@ class Backup:
     """
 
     path: str
-    facts: BackupMetadata
+    metadata: BackupMetadata
     failed: dict[str, str]
     removed: tuple[str, ...]
-    compared: SameContent | None = None
-    secrets: Archived | None = None
+    comparison: ConsistencyResult | None = None
+    secrets: StoredArchive | None = None
 
     def require_proven(self) -> None:
         """Raise UnprovenError if the masters' snapshots are not known to agree, or if the archive lacks a master."""
-        if self.compared and not self.compared.is_proven:
-            text = f"the masters' backups differ, or could not be compared: {self.compared.words}"
+        if self.comparison and not self.comparison.is_proven:
+            text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
             raise UnprovenError(text, suggest_command("check"))
         if self.secrets and self.secrets.failed:
             raise UnprovenError(f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}", suggest_command("check"))
@@ -74,12 +85,12 @@ async def back_up(
     store: BackupStore,
     spool: Spool,
     *,
-    every: bool,
-    most: int | None,
-    days: float | None,
-    packing: Packing,
+    all_masters: bool,
+    keep_count: int | None,
+    keep_days: float | None,
+    packing: CodecOptions,
     with_secrets: bool = False,
-) -> Backup:
+) -> BackupResult:
     """Take and store a backup of the reachable member with the highest revision, even if there is no quorum.
 
     With ``all_masters``, take a snapshot on every master, compare them, and store one of those that agree.
@@ -88,27 +99,29 @@ async def back_up(
 
     Raises RefusedError if no member responds, and OrchestratorError if none provides an intact snapshot.
     """
-    hosts = cluster.inventory.stopped if with_secrets else cluster.inventory.masters
+    hosts = cluster.inventory.hosts_to_stop if with_secrets else cluster.inventory.masters
     observation, at_utc = await _observe_masters(cluster, hosts), cluster.clock.now_utc()
-    name = name_of(cluster.inventory.cluster, at_utc)
+    name = make_backup_name(cluster.inventory.cluster, at_utc)
     parts = {host.name: f"{name}-{host.name}" for host in cluster.inventory.masters}
     try:
-        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, every=every)
-        comparison = _compare_snapshots(cluster, spool, snapshots) if every else None
+        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, every=all_masters)
+        comparison = _compare_snapshots(cluster, spool, snapshots) if all_masters else None
         best = next(spooled for spooled in snapshots if not comparison or spooled.host_facts.host in comparison.equal)
         metadata = describe_backup(cluster.inventory.cluster, at_utc, best.host_facts, best.snapshot)
-        if packing != Packing():
+        if packing != CodecOptions():
             cluster.reporter.note("compressing or encrypting the snapshot")
-            metadata = metadata.model_copy(update={"packed": pack(spool.part(best.part), packing)})
+            metadata = metadata.model_copy(update={"packed": compress_and_encrypt(spool.part_path(best.part), packing)})
         path = await _store_snapshot(cluster, store, name, spool, best.part, metadata)
     finally:
         for part in parts.values():
             spool.discard(part)
     secrets = None
     if with_secrets:
-        secrets = await keep_secrets(cluster, store, spool, observation.views, (name, at_utc), packing.recipients)
-    removed = () if secrets and secrets.failed else await _delete_old_backups(cluster, store, most, days)
-    return Backup(path, metadata, failed, removed, comparison, secrets)
+        secrets = await store_secrets_archive(
+            cluster, store, spool, observation.facts_by_host, (name, at_utc), packing.recipients
+        )
+    removed = () if secrets and secrets.failed else await _delete_old_backups(cluster, store, keep_count, keep_days)
+    return BackupResult(path, metadata, failed, removed, comparison, secrets)
 
 
 async def _store_snapshot(
@@ -118,20 +131,20 @@ async def _store_snapshot(
         cluster.reporter.note(f"copying the snapshot to {store.progress_label}, and verifying the copy")
     total = metadata.file.size_bytes
     return await store.store(
-        name, spool.part(part), metadata, lambda done: cluster.reporter.transfer_progress(LAPTOP, done, total)
+        name, spool.part_path(part), metadata, lambda done: cluster.reporter.transfer_progress(LAPTOP, done, total)
     )
 
 
 async def _take_snapshots(
-    cluster: Cluster, observation: Seen, spool: Spool, parts: Mapping[str, str], *, every: bool
+    cluster: Cluster, observation: Observation, spool: Spool, parts: Mapping[str, str], *, every: bool
 ) -> tuple[list[_SpooledSnapshot], dict[str, str]]:
     """Try the masters one at a time until one provides an intact snapshot, or try all of them with ``every``.
 
     Return the snapshots, and the reason for each master that failed. Raises OrchestratorError if there is no snapshot.
     """
-    run, snapshots, facts_by_host = new_run(cluster.clock), list[_SpooledSnapshot](), observation.views
+    run, snapshots, facts_by_host = new_run_id(cluster.clock), list[_SpooledSnapshot](), observation.facts_by_host
     failed = {host: f"no answer: {reason}" for host, reason in observation.reasons.items() if host in parts}
-    for facts in members_to_ask(facts_by_host):
+    for facts in backup_candidates(facts_by_host):
         remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
         part = parts[facts.host]
@@ -144,40 +157,40 @@ async def _take_snapshots(
             if not every:
                 break
     if every:
-        tried = {facts.host for facts in members_to_ask(facts_by_host)}
+        tried = {facts.host for facts in backup_candidates(facts_by_host)}
         failed |= {host: "no answer, or no quorum" for host in parts if host not in tried and host not in failed}
     if snapshots:
         return snapshots, failed
     reasons = [f"{host}: {reason}" for host, reason in failed.items()]
-    if members_to_ask(facts_by_host):
+    if backup_candidates(facts_by_host):
         raise OrchestratorError(f"backup failed: {'; '.join(reasons)}", suggest_command("check"))
     raise RefusedError(f"backup failed: {'; '.join(('no member answers', *reasons))}", suggest_command("check"))
 
 
-def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledSnapshot]) -> SameContent:
+def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledSnapshot]) -> ConsistencyResult:
     """Compare the snapshots by their HashKV at a revision that all of them contain. This reads each file again."""
-    common = common_of([spooled.snapshot for spooled in snapshots])
+    common = find_comparison_point([spooled.snapshot for spooled in snapshots])
     contents = []
     for spooled in snapshots:
         facts, hash_kv = spooled.host_facts, None
         if common:
             cluster.reporter.note(f"computing the HashKV of the snapshot of {facts.host} at revision {common.revision}")
-            database = open_snapshot(spool.part(spooled.part)).database
+            database = open_snapshot(spool.part_path(spooled.part)).database
             hash_kv = keyspace.hash_kv_at(database, common.revision, common.compacted_revision)
-        contents.append(Content(facts.host, facts.member.cluster_id, hash_kv))
-    return compare(contents, common, [host.name for host in cluster.inventory.masters])
+        contents.append(SnapshotDigest(facts.host, facts.member.cluster_id, hash_kv))
+    return compare_snapshots(contents, common, [host.name for host in cluster.inventory.masters])
 
 
-async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
+async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observation:
     """Gather facts from the masters. An unreachable one does not prevent a backup. Raises LockedError during a run."""
     masters = {host.name for host in hosts}
     connected = masters & cluster.remotes.keys()
     cluster.reporter.note(f"checking {len(connected)} of {len(masters)} masters")
     observation = await cluster.observe(masters, all_must_answer=False)
     refusals.refuse_claimed(observation)
-    refusals.refuse_ambiguous(observation)
+    refusals.refuse_ambiguous_etcd(observation)
     for fault in (
-        fault for facts in observation.views.values() for fault in facts.faults if fault.name == "second-etcd"
+        fault for facts in observation.facts_by_host.values() for fault in facts.faults if fault.name == "second-etcd"
     ):
         cluster.reporter.note(f"{fault.host}: {fault.what}")
     return observation
@@ -186,9 +199,9 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
 async def _take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
     """Take one snapshot into the spool's temporary file ``name``, and return its facts. Raises NoSnapshotError."""
     script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
-    async with made_on(cluster, facts, run) as job:
-        await job.act(TAKE, script.model_copy(update={"file": script_of(TAKE)}))
-        return await job.bring(spool, name)
+    async with remote_snapshot_job(cluster, facts, run) as job:
+        await job.run_step(TAKE_STEP, script.model_copy(update={"file": step_script(TAKE_STEP)}))
+        return await job.download(spool, name)
 
 
 async def _delete_old_backups(
@@ -197,7 +210,7 @@ async def _delete_old_backups(
     if keep_count is None and keep_days is None:
         return ()
     backups = await store.list_backups(cluster.inventory.cluster)
-    expired = to_remove(backups, most=keep_count, days=keep_days, now_s=cluster.clock.time())
+    expired = backups_to_remove(backups, max_count=keep_count, max_age_days=keep_days, now_s=cluster.clock.time())
     for backup in backups:
         if backup.name in expired:
             await store.remove(backup.file)

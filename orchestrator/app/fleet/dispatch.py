@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
-from orchestrator.app.fleet.actions import action_of, do_task
+from orchestrator.app.fleet.actions import execute_task, load_action
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.core.inventory.fleet import FleetCluster
-from orchestrator.core.report.fleet import ClusterResult, FleetAction, Verdict
+from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, FleetAction
 from orchestrator.core.text import format_duration, join_names, pluralize
 from orchestrator.errors import OrchestratorError, UnreachableError, UsageError, suggest_external, suggest_retry
 from orchestrator.ports import Executor, Reporter, TaskLostError
@@ -22,12 +22,12 @@ from orchestrator.ports import Executor, Reporter, TaskLostError
 if TYPE_CHECKING:
     from orchestrator.adapters.fleet.dask_workers import DaskWorkers
 
-HOSTS_AT_ONCE = 16
+CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
 
 
-def tasks_of(
-    action: FleetAction, clusters: Iterable[FleetCluster], etcd: Path | None, elsewhere: Path | None = None
+def build_tasks(
+    action: FleetAction, clusters: Iterable[FleetCluster], etcd: Path | None, fleet_directory: Path | None = None
 ) -> tuple[ClusterTask, ...]:
     """Return one task for each cluster.
 
@@ -37,8 +37,8 @@ def tasks_of(
     """
 
     def task_path(name: str) -> str:
-        if elsewhere and Path(name).is_relative_to(elsewhere.absolute()):
-            return str(Path(name).relative_to(elsewhere.absolute()))
+        if fleet_directory and Path(name).is_relative_to(fleet_directory.absolute()):
+            return str(Path(name).relative_to(fleet_directory.absolute()))
         return name
 
     return tuple(
@@ -55,13 +55,13 @@ def tasks_of(
     )
 
 
-def local_processes(action: FleetAction) -> LocalProcesses:
+def local_executor(action: FleetAction) -> LocalProcesses:
     """Return an executor that runs tasks in processes on this machine."""
-    action_of(action)  # import the action's modules once, before this process forks
-    return LocalProcesses(do_task)
+    load_action(action)  # import the action's modules once, before this process forks
+    return LocalProcesses(execute_task)
 
 
-def dask_workers(address: str) -> DaskWorkers:
+def dask_executor(address: str) -> DaskWorkers:
     """Return an executor that runs tasks on the workers of the Dask scheduler at ``address``. Raises UsageError."""
     scheme, _, endpoint = address.rpartition("://")
     if scheme != "tls":
@@ -94,7 +94,7 @@ async def run_tasks(
     async def run_one(task: ClusterTask) -> ClusterResult:
         nonlocal done
         async with slots:
-            result = await result_of(executor, task, limit_s)
+            result = await dispatch_task(executor, task, limit_s)
         done += 1
         reporter.note(f"{done}/{len(tasks)} {result.cluster}: {result.verdict}")
         return result
@@ -104,7 +104,7 @@ async def run_tasks(
     return [future.result() for future in futures]
 
 
-async def result_of(executor: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
+async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
     """Run one task and return its result. A timeout, a lost task or an invalid response becomes a failed result."""
     try:
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
@@ -119,24 +119,24 @@ async def result_of(executor: Executor, task: ClusterTask, limit_s: float) -> Cl
     return ClusterResult(
         cluster=Path(task.inventory).name,
         inventory=task.inventory,
-        verdict=Verdict.FAILED,
+        verdict=ClusterVerdict.FAILED,
         what=error.message,
         exit_code=error.exit_code,
     )
 
 
-def jobs_for(action: FleetAction) -> int:
+def default_job_count(action: FleetAction) -> int:
     """Return how many clusters to process at once by default: one per CPU if the action reads snapshots."""
     cpu_count = os.cpu_count() or 1
-    return cpu_count if action in ("verify", "rehearse") else max(cpu_count, HOSTS_AT_ONCE)
+    return cpu_count if action in ("verify", "rehearse") else max(cpu_count, CONCURRENT_SSH_CLUSTERS)
 
 
-def error_of(results: Sequence[ClusterResult]) -> OrchestratorError | None:
+def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     """Return the error to raise if any cluster's verdict is not good, or else None.
 
     The error takes its exit code and its suggested command from the cluster with the highest exit code.
     """
-    failures = [result for result in results if result.verdict is not Verdict.GOOD]
+    failures = [result for result in results if result.verdict is not ClusterVerdict.GOOD]
     if not failures:
         return None
     worst = max(failures, key=lambda result: result.exit_code)

@@ -6,10 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from orchestrator.app.sources.catalog import latest_scheduled, newest_at
-from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
+from orchestrator.core.backups.catalog import StoredBackup, require_newest_good
 from orchestrator.core.backups.locations import Location, parse_location
-from orchestrator.core.backups.metadata_check import strict_newest_of
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import FleetAction
@@ -37,7 +36,7 @@ class ClusterTask(Frozen):
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ClusterOutcome:
     """The outcome of a fleet action on one cluster.
 
     Attributes:
@@ -46,15 +45,15 @@ class Found:
         error: The problem that the action found, if any.
     """
 
-    what: str
+    summary: str
     taken_at_s: float | None = None
     error: OrchestratorError | None = None
 
 
-Action = Callable[[Inventory, ClusterTask], Found]
+FleetHandler = Callable[[Inventory, ClusterTask], ClusterOutcome]
 
 
-async def newest(
+async def find_newest_backup(
     inventory: Inventory, policy: BackupPolicy, cluster: Cluster | None = None
 ) -> tuple[Location, StoredBackup]:
     """Return the location and the description of a cluster's newest backup.
@@ -63,6 +62,6 @@ async def newest(
     or the newest one is incomplete.
     """
     if policy.backups:
-        return await newest_at(parse_location(policy.backups), inventory.cluster, pick=strict_newest_of)
+        return await newest_backup_at(parse_location(policy.backups), inventory.cluster, pick=require_newest_good)
     assert cluster is not None
-    return await latest_scheduled(cluster, strict_newest_of)
+    return await newest_scheduled_backup(cluster, require_newest_good)

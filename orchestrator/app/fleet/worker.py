@@ -9,8 +9,8 @@ import threading
 from contextlib import suppress
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses, interrupt_if_orphaned
-from orchestrator.app.fleet.actions import action_of, do_task
-from orchestrator.app.fleet.dispatch import result_of
+from orchestrator.app.fleet.actions import execute_task, load_action
+from orchestrator.app.fleet.dispatch import dispatch_task
 from orchestrator.app.fleet.task import ClusterTask
 
 
@@ -19,12 +19,12 @@ async def serve() -> None:
 
     Each input line is `TIMEOUT_SECONDS TASK_JSON`. Paths in a task are relative to the working directory.
     """
-    async with LocalProcesses(do_task) as executor:
+    async with LocalProcesses(execute_task) as executor:
         for line in sys.stdin:  # blocking is harmless: nothing else runs on this event loop
             limit_s, _, task_json = line.partition(" ")
             task = ClusterTask.model_validate_json(task_json)
-            action_of(task.action)  # import the action's modules once, before this process forks
-            result = await result_of(executor, task, float(limit_s))
+            load_action(task.action)  # import the action's modules once, before this process forks
+            result = await dispatch_task(executor, task, float(limit_s))
             print(result.model_dump_json(), flush=True)
 
 

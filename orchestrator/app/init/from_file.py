@@ -7,32 +7,32 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
-from orchestrator.adapters.config.drafts import read_ansible, with_full_paths
-from orchestrator.adapters.config.inventory_file import recognise
+from orchestrator.adapters.config.drafts import read_ansible, with_absolute_paths
+from orchestrator.adapters.config.inventory_file import read_and_detect_format
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.core.hosts.api_calls import ApiRequest
-from orchestrator.core.inventory.described import draft_of_nodes, draft_of_terraform
+from orchestrator.core.inventory.converters import draft_from_nodes, draft_from_terraform
 from orchestrator.core.inventory.document import faults_error
 from orchestrator.core.inventory.draft import Draft
-from orchestrator.core.inventory.kinds import Kind
-from orchestrator.distros.installers import USUAL, guess_from_labels
+from orchestrator.core.inventory.file_kinds import HostFileKind
+from orchestrator.distros.installers import DEFAULT_DISTRIBUTION, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError, suggest_external
 
 
-async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
+async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
     """Draft an inventory from another tool's file. Return the draft, and hints about settings that the file lacks.
 
     For a kubeconfig, the hosts are the Nodes that its API server lists. Raises UsageError or UnreachableError.
     """
-    text, document, kind = recognise(path)
+    text, document, kind = read_and_detect_format(path)
     match kind:
-        case Kind.ANSIBLE:
-            return read_ansible(path, text, name, ask_ansible=True)
-        case Kind.KUBECONFIG:
+        case HostFileKind.ANSIBLE:
+            return read_ansible(path, text, name, use_ansible_inventory=True)
+        case HostFileKind.KUBECONFIG:
             return await _draft_from_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
-        case Kind.TERRAFORM:
-            draft = draft_of_terraform(cast(Mapping[str, Any], document.data), name, USUAL)
-            return with_full_paths(draft, path.parent), ()
+        case HostFileKind.TERRAFORM:
+            draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION)
+            return with_absolute_paths(draft, path.parent), ()
         case _ if document.data is None and document.faults:
             raise faults_error(str(path), document.faults)
         case _:
@@ -43,7 +43,7 @@ async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]
 async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
     with Kubectl(kubeconfig) as api:
         (response,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
-        if not response.is_good:
+        if not response.is_success:
             raise UnreachableError(
                 f"the API server {api.server} does not list its Nodes: {response.status or 'no answer'}"
             )
@@ -51,4 +51,4 @@ async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
         distribution, guess = guess_from_labels(
             label for node in nodes for label in node["metadata"].get("labels") or ()
         )
-        return replace(draft_of_nodes(nodes, name or api.cluster, distribution), guess=guess)
+        return replace(draft_from_nodes(nodes, name or api.cluster, distribution), guess=guess)

@@ -14,24 +14,31 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.cluster import Cluster, open_cluster
 from orchestrator.app.session.live_keys import read_live_nodes
-from orchestrator.app.sources.locations import located
+from orchestrator.app.sources.locations import readable_snapshot
 from orchestrator.core.backups.locations import parse_location
 from orchestrator.core.hosts.discovery import (
     Members,
-    hosts_of,
-    members_of,
-    never_started,
+    discover_hosts,
+    known_members,
+    unstarted_member_notes,
 )
 from orchestrator.core.hosts.host_facts import HostFacts, member_key
-from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name, name_for, text_of
+from orchestrator.core.inventory.draft import (
+    Draft,
+    DraftHost,
+    derive_cluster_name,
+    distinctive_name,
+    render_draft,
+    to_valid_name,
+)
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.login import Login
 from orchestrator.core.model.outcome import Failure
 from orchestrator.distros import DISTROS
-from orchestrator.distros.recognition import distribution_of, etcd_is
-from orchestrator.engine.observe import observe, refuse_silent, why_silent
+from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
+from orchestrator.engine.observe import observe, raise_if_unreachable, unreachable_reason
 from orchestrator.errors import UsageError, suggest_external, suggest_retry
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.nodes import Node, NodesReader
 from orchestrator.ports import Reporter
 
@@ -40,12 +47,12 @@ _SINGLE_MASTER_HINT = (
     "another one, or pass a backup with --snapshot"
 )
 
-Confirm = Callable[[Mapping[str, str]], Awaitable[bool]]
+ConfirmHostKeys = Callable[[Mapping[str, str]], Awaitable[bool]]
 """A callback that shows the operator a host key fingerprint for each host, and returns whether they are accepted."""
 
 
 @dataclass(frozen=True, slots=True)
-class Backup:
+class SnapshotTopology:
     """The etcd members and Kubernetes Nodes that a snapshot records."""
 
     members: Members
@@ -53,7 +60,7 @@ class Backup:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ClusterDiscovery:
     """The result of discovering a cluster.
 
     Attributes:
@@ -63,39 +70,39 @@ class Found:
     """
 
     draft: Draft
-    silent: Mapping[str, str] = field(default_factory=dict)
+    unreachable: Mapping[str, str] = field(default_factory=dict)
     unknown: tuple[str, ...] = ()
 
 
-async def read_backup(snapshot: str, reporter: Reporter) -> Backup:
+async def read_topology(snapshot: str, reporter: Reporter) -> SnapshotTopology:
     """Read the members and Nodes from a local or remote snapshot. Raises OrchestratorError."""
     reader = NodesReader()
-    async with located(parse_location(snapshot), reporter) as source:
+    async with readable_snapshot(parse_location(snapshot), reporter) as source:
         reporter.note(f"reading {source.address}")
         opened = open_snapshot(source.path, reader, allow_unhashed=True)
-    return Backup(
+    return SnapshotTopology(
         {member_key(member.name, member.peer_urls): member.peer_urls for member in opened.facts.members},
         tuple(reader.nodes),
     )
 
 
-async def find_cluster(
-    login: Login, key: str, name: str, backup: Backup | None, confirm: Confirm, reporter: Reporter
-) -> Found:
+async def discover_cluster(
+    login: Login, key: str, name: str, backup: SnapshotTopology | None, confirm: ConfirmHostKeys, reporter: Reporter
+) -> ClusterDiscovery:
     """Discover a cluster through one master, and then test the login on each of its hosts.
 
     ``confirm`` is called for unknown host keys. Raises OrchestratorError if the first host is unreachable or is not a
     master.
     """
-    first = DraftHost(name_for(login.address), login.address)
+    first = DraftHost(to_valid_name(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
     async with _connect(seed, confirm, reporter) as (cluster, seed):
-        refuse_silent(cluster.opened.failures, "", suggest_retry())
+        raise_if_unreachable(cluster.connections.failures, "", suggest_retry())
         distribution, facts = await _detect_distribution(cluster, seed)
         nodes, unknown = await _list_nodes(cluster, facts) if backup is None else (backup.nodes, ())
-        members = backup.members if backup else members_of(facts)
-        hosts = hosts_of(facts, login.address, members, nodes)
-    unknown += never_started(members)
+        members = backup.members if backup else known_members(facts)
+        hosts = discover_hosts(facts, login.address, members, nodes)
+    unknown += unstarted_member_notes(members)
     confirmed_key = seed.masters[0].host_key
     masters = tuple(
         replace(master, host_key=confirmed_key) if master.address == login.address else master
@@ -103,30 +110,30 @@ async def find_cluster(
     )
     draft = replace(
         seed,
-        cluster=name or cluster_name(masters),
+        cluster=name or derive_cluster_name(masters),
         distribution=distribution,
         masters=masters,
         api_servers=hosts.api_servers,
         workers=hosts.workers,
-        etcd=etcd_is(distribution, facts),
+        etcd=describe_etcd_setup(distribution, facts),
     )
     async with _connect(draft, confirm, reporter) as (cluster, draft):
-        unreachable = {host: why_silent(output) for host, output in cluster.opened.failures.items()}
-    return Found(
+        unreachable = {host: unreachable_reason(output) for host, output in cluster.connections.failures.items()}
+    return ClusterDiscovery(
         draft, unreachable, (*unknown, _SINGLE_MASTER_HINT) if len(masters) == 1 and backup is None else unknown
     )
 
 
 @asynccontextmanager
-async def _connect(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
+async def _connect(draft: Draft, confirm: ConfirmHostKeys, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
     """Connect to the hosts of a draft, and yield the cluster and the draft.
 
     If some host keys are unknown, ask the operator once. If they are accepted, add them to the draft and reconnect.
     """
-    async with open_cluster(inventory_of(draft), reporter) as cluster:
+    async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
         new_keys = {
             host: cluster.host_key(host)
-            for host, output in cluster.opened.failures.items()
+            for host, output in cluster.connections.failures.items()
             if output.failure is Failure.HOST_KEY and cluster.host_key(host)
         }
         addresses = {host.name: host.address for host in cluster.inventory.hosts}
@@ -134,11 +141,11 @@ async def _connect(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncI
             yield cluster, draft
             return
     draft = draft.with_host_keys(new_keys)
-    async with open_cluster(inventory_of(draft), reporter) as cluster:
+    async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
         yield cluster, draft
 
 
-def inventory_of(draft: Draft) -> Inventory:
+def draft_to_inventory(draft: Draft) -> Inventory:
     """Load a draft as an inventory, just as its file would be loaded. Raises UsageError if the draft is invalid."""
     return load_draft(draft, "these hosts")
 
@@ -147,17 +154,19 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
     """Return the distribution of the draft's only master, and the master's facts."""
 
     async def observe_as(distribution: str) -> HostFacts:
-        inventory = inventory_of(replace(seed, distribution=distribution))
-        observation = await observe(inventory, cluster.opened, DISTROS[distribution], cluster.scripts, cluster.clock)
-        observation.refuse_silent(inventory)
-        (facts,) = observation.views.values()
+        inventory = draft_to_inventory(replace(seed, distribution=distribution))
+        observation = await observe(
+            inventory, cluster.connections, DISTROS[distribution], cluster.scripts, cluster.clock
+        )
+        observation.require_reachable(inventory)
+        (facts,) = observation.facts_by_host.values()
         return facts
 
     cluster.reporter.note(f"asking {seed.masters[0].name} for its cluster")
     facts_by_distribution = dict(
         zip(DISTROS, await asyncio.gather(*(observe_as(name) for name in DISTROS)), strict=True)
     )
-    detected = distribution_of(facts_by_distribution)
+    detected = detect_distribution(facts_by_distribution)
     return detected, facts_by_distribution[detected]
 
 
@@ -165,7 +174,7 @@ async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, .
     """Return the cluster's Nodes and no hints, or no Nodes and a hint for the operator if they cannot be read."""
     try:
         return await read_live_nodes(cluster, facts), ()
-    except AnswerError as error:
+    except ResponseError as error:
         hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); name a backup with --snapshot"
         return (), (hint,)
 
@@ -176,22 +185,24 @@ def check_distribution(name: str) -> None:
         raise UsageError(f"unknown distribution {name!r} (expected one of {', '.join(DISTROS)})")
 
 
-def with_choices(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
+def apply_options(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
     """Apply the command's options to a draft that will be written to ``path``. Empty options count as not given."""
     if distribution:
         draft = replace(draft, distribution=distribution, guess="")
-    return replace(draft, cluster=name_for(name) if name else distinctive_name(draft, path.stem), key=key or draft.key)
+    return replace(
+        draft, cluster=to_valid_name(name) if name else distinctive_name(draft, path.stem), key=key or draft.key
+    )
 
 
-def write(draft: Draft, path: Path) -> None:
+def write_inventory(draft: Draft, path: Path) -> None:
     """Write a draft as an inventory file.
 
     Raises UsageError if the draft is invalid, or if the file already exists or cannot be written.
     """
-    inventory_of(draft)
+    draft_to_inventory(draft)
     try:
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123
-            file.write(text_of(draft, read_templates()))
+            file.write(render_draft(draft, read_templates()))
     except FileExistsError as error:
         raise UsageError(f"{path} exists already: choose another name with -o") from error
     except OSError as error:

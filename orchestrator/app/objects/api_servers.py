@@ -7,58 +7,70 @@ from dataclasses import dataclass
 
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.api_calls import Answers, ApiRequest, ApiResponse, Door, ask_script, calls, read_answers
+from orchestrator.core.hosts.api_calls import (
+    ApiAccess,
+    ApiRequest,
+    ApiResponse,
+    ResponseBatch,
+    api_request_script,
+    batch_requests,
+    read_response_batch,
+)
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import UnreachableError, suggest_command
 
 
 @dataclass(frozen=True, slots=True)
-class HostApi:
+class HostApiClient:
     """A client for the API server on one host. The host sends the requests itself, with its own credentials."""
 
     cluster: Cluster
     host: str
-    door: Door
+    door: ApiAccess
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests and return the responses in order. Raises UnreachableError."""
         responses: list[ApiResponse] = []
-        for batch in calls(requests):
-            result = await self.call(batch)
+        for batch in batch_requests(requests):
+            result = await self.send_batch(batch)
             if result.fault:
                 raise UnreachableError(f"{self.host}: {result.fault}", suggest_command("check"))
-            responses += result.answers
+            responses += result.responses
         return tuple(responses)
 
-    async def call(self, requests: Sequence[ApiRequest]) -> Answers:
+    async def send_batch(self, requests: Sequence[ApiRequest]) -> ResponseBatch:
         """Send a batch of requests in one SSH call. If the output is too large, send each half separately."""
-        output = await self.cluster.query(self.host, ask_script(self.door, requests))
+        output = await self.cluster.query(self.host, api_request_script(self.door, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
-            return Answers((*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:])))
+            return ResponseBatch(
+                (*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:]))
+            )
         if output.exit_code != 0:
-            return Answers(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
-        return read_answers(output.text, len(requests))
+            return ResponseBatch(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
+        return read_response_batch(output.text, len(requests))
 
 
-async def find_api(cluster: Cluster) -> HostApi:
+async def find_ready_api_server(cluster: Cluster) -> HostApiClient:
     """Return a client for the first host whose API server is ready.
 
     Raises LockedError during a run, and UnreachableError if no API server is ready.
     """
     # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
-    declared = {host.name: host for host in cluster.inventory.stopped}
+    declared = {host.name: host for host in cluster.inventory.hosts_to_stop}
     observation = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
     refusals.refuse_claimed(observation)
     faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
-    for name, facts in observation.views.items():
+    for name, facts in observation.facts_by_host.items():
         if not facts.api.is_installed:
             continue
         host = declared[name]
-        client = HostApi(cluster, name, Door(facts.api.port, api_addresses(host, facts), host.paths.kubeconfig))
-        result = await client.call((ApiRequest("GET", "/readyz"),))
-        if not result.fault and result.answers[0].is_good:
+        client = HostApiClient(
+            cluster, name, ApiAccess(facts.api.port, api_addresses(host, facts), host.paths.kubeconfig)
+        )
+        result = await client.send_batch((ApiRequest("GET", "/readyz"),))
+        if not result.fault and result.responses[0].is_success:
             return client
-        faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.answers[0].message}'}")
-    cluster.refuse_silent_masters()
+        faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.responses[0].message}'}")
+    cluster.require_masters_connected()
     raise UnreachableError(f"no API server answers: {'; '.join(faults) or 'no host has one'}", suggest_command("check"))

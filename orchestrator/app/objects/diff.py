@@ -5,44 +5,50 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
-from orchestrator.adapters.objects.at_rest import Keys
-from orchestrator.app.objects.reading import Found, Json, read
-from orchestrator.core.cost.comparison import Comparison
+from orchestrator.adapters.objects.at_rest import EncryptionKeys
+from orchestrator.app.objects.reading import Json, SnapshotObject, decode_objects
+from orchestrator.core.cost.comparison import KeyComparison
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.objects.differences import written_differences
+from orchestrator.core.objects.differences import diff_for_display
 from orchestrator.core.report.objects import ChangedObject
 from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.live import value_of
-from orchestrator.kubernetes.fields import ENCRYPTED, ObjectError
+from orchestrator.etcd.live import read_value
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.registry import ObjectKey, read_key
-from orchestrator.kubernetes.store import Store, Stored, checksum
+from orchestrator.kubernetes.store import ObjectStore, StoredObject, checksum
 
 
 def diff_stores(
-    before: Store, after: Store, keys: Keys, fetch_keys: Callable[[], Keys] | None, *, values: bool, show_secrets: bool
+    before: ObjectStore,
+    after: ObjectStore,
+    keys: EncryptionKeys,
+    fetch_keys: Callable[[], EncryptionKeys] | None,
+    *,
+    values: bool,
+    show_secrets: bool,
 ) -> tuple[tuple[ResourceCost, ...], tuple[ChangedObject, ...]]:
     """Return the objects that differ and, with ``values``, their changed fields.
 
     If ``keys`` cannot decrypt a changed object, compare again with the keys from ``fetch_keys``.
     """
-    rows = compare(before, after, keys)
-    results = list(compare_values(before, after, rows if values else (), keys, show_secrets=show_secrets))
+    rows = compare_objects(before, after, keys)
+    results = list(compare_fields(before, after, rows if values else (), keys, show_secrets=show_secrets))
     if fetch_keys and any(needs_key for _, needs_key in results):
         return diff_stores(before, after, fetch_keys(), None, values=values, show_secrets=show_secrets)
     return rows, tuple(change for change, _ in results)
 
 
-def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]:
+def compare_objects(before: ObjectStore, after: ObjectStore, keys: EncryptionKeys) -> tuple[ResourceCost, ...]:
     """Return the objects that were created, changed or deleted between two snapshots, grouped into rows."""
     indexer = _ChecksumIndexer(keys)
     before.read(indexer)
-    comparison = Comparison(indexer.index, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
+    comparison = KeyComparison(indexer.index, after.prefix.decode("utf-8", "replace"), 0, all_names=True)
     after.read(_ChecksumComparer(comparison, keys))
     return comparison.result(0)[1]
 
 
-def compare_values(
-    old: Store, new: Store, rows: Iterable[ResourceCost], keys: Keys, *, show_secrets: bool
+def compare_fields(
+    old: ObjectStore, new: ObjectStore, rows: Iterable[ResourceCost], keys: EncryptionKeys, *, show_secrets: bool
 ) -> Iterator[tuple[ChangedObject, bool]]:
     """Yield each changed object of ``rows`` with its differing fields, and whether a missing key made it unreadable."""
     changed = [
@@ -57,24 +63,24 @@ def compare_values(
         if fault := old_object.fault or new_object.fault:
             yield ChangedObject(**key_fields, fault=fault), (old_object if old_object.fault else new_object).needs_key
         else:
-            fields = written_differences(
+            fields = diff_for_display(
                 _with_unknown_fields(old_object), _with_unknown_fields(new_object), show_secrets=show_secrets
             )
             yield ChangedObject(**key_fields, fields=fields), False
 
 
-def _with_unknown_fields(decoded: Found) -> dict[str, Json]:
+def _with_unknown_fields(decoded: SnapshotObject) -> dict[str, Json]:
     return {**decoded.value, "(unknown)": {field.path: list(field.values) for field in decoded.unknown}}
 
 
 def _decode_selected(
-    store: Store, prefix: bytes, object_keys: frozenset[ObjectKey], keys: Keys
-) -> dict[ObjectKey, Found]:
+    store: ObjectStore, prefix: bytes, object_keys: frozenset[ObjectKey], keys: EncryptionKeys
+) -> dict[ObjectKey, SnapshotObject]:
     if not object_keys:
         return {}
     collector = _ObjectCollector(prefix, object_keys)
     store.read(collector)
-    return {decoded.key: decoded for decoded in read(collector.objects, keys, secrets=True)}
+    return {decoded.key: decoded for decoded in decode_objects(collector.objects, keys, secrets=True)}
 
 
 class _ObjectCollector:
@@ -82,18 +88,18 @@ class _ObjectCollector:
 
     def __init__(self, prefix: bytes, keys: frozenset[ObjectKey]) -> None:
         self._prefix, self._keys = prefix, keys
-        self.objects: list[Stored] = []
+        self.objects: list[StoredObject] = []
 
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
         key = read_key(self._prefix, user_key)
         if key in self._keys:
-            self.objects.append(Stored(key, value_of(pair), revision, user_key))
+            self.objects.append(StoredObject(key, read_value(pair), revision, user_key))
 
 
-def _checksum(user_key: bytes, pair: memoryview, keys: Keys) -> int:
+def _checksum(user_key: bytes, pair: memoryview, keys: EncryptionKeys) -> int:
     """Return a value's checksum, of the plaintext if possible: each write of an object has a different ciphertext."""
-    value = value_of(pair)
-    if keys.keys and value.startswith(ENCRYPTED):
+    value = read_value(pair)
+    if keys.keys and value.startswith(ENCRYPTED_PREFIX):
         with suppress(ObjectError):
             value = keys.decrypt(value, user_key)
     return checksum(value)
@@ -102,7 +108,7 @@ def _checksum(user_key: bytes, pair: memoryview, keys: Keys) -> int:
 class _ChecksumIndexer:
     """A snapshot consumer that records a checksum of each key's value."""
 
-    def __init__(self, keys: Keys) -> None:
+    def __init__(self, keys: EncryptionKeys) -> None:
         self.index, self._keys = KeyIndex(), keys
 
     def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
@@ -112,7 +118,7 @@ class _ChecksumIndexer:
 class _ChecksumComparer:
     """A snapshot consumer that compares each value's checksum with the recorded one."""
 
-    def __init__(self, comparison: Comparison, keys: Keys) -> None:
+    def __init__(self, comparison: KeyComparison, keys: EncryptionKeys) -> None:
         self._comparison, self._keys = comparison, keys
 
     def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:

@@ -8,11 +8,11 @@ from typing import Any
 from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
-from orchestrator.core.objects.dependencies import WEBHOOKS, webhook_fault
-from orchestrator.core.objects.owners import Owner, ask_owner, ask_resources, live_uid
-from orchestrator.core.objects.recovery import Item, Values
-from orchestrator.core.objects.requests import failed_webhook, refusal
-from orchestrator.core.objects.served_versions import definition_v1, group_of, in_served_version
+from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES, describe_webhook_failure
+from orchestrator.core.objects.owners import Owner, discovery_request, live_uid, owner_request
+from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryItem
+from orchestrator.core.objects.requests import failed_webhook, rejection_message
+from orchestrator.core.objects.served_versions import api_group, convert_crd_to_v1, to_served_version
 from orchestrator.core.text import pluralize
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.ports import ApiClient, Clock, Reporter
@@ -24,7 +24,7 @@ _PROGRESS_INTERVAL_S = 2.0
 
 
 @dataclass(slots=True)
-class Live:
+class LiveApi:
     """The API of the live cluster into which objects are recovered."""
 
     api: ApiClient
@@ -33,7 +33,7 @@ class Live:
     _webhooks: dict[str, list[Json]] = field(default_factory=dict)
     _reported_s: float | None = None
 
-    async def ask(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
+    async def send_batched(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
         """Send independent requests in batches, and return the responses in order.
 
         If ``verb`` is given, such as "compared", report progress with it.
@@ -42,10 +42,10 @@ class Live:
         for start in range(0, len(requests), _BATCH_SIZE):
             responses += await self.api.send_requests(requests[start : start + _BATCH_SIZE])
             if verb:
-                self.progress(len(responses), len(requests), verb)
+                self.report_progress(len(responses), len(requests), verb)
         return responses
 
-    def progress(self, done: int, total: int, verb: str) -> None:
+    def report_progress(self, done: int, total: int, verb: str) -> None:
         """Report how many objects are done, at most once every two seconds."""
         now_s = self.clock.monotonic()
         if self._reported_s is None:
@@ -58,23 +58,23 @@ class Live:
         """List a collection page by page. If a request is refused, return the items that were read until then."""
         items, token = list[Json](), ""
         while True:
-            (response,) = await self.ask(
+            (response,) = await self.send_batched(
                 [ApiRequest("GET", f"{path}?limit={_PAGE_SIZE}&continue={quote(token, safe='')}")]
             )
             items += response.body.get("items") or ()
             token = str((response.body.get("metadata") or {}).get("continue") or "")
-            if not (response.is_good and token):
+            if not (response.is_success and token):
                 return items
 
-    async def in_served_versions(self, values: Values) -> Values:
+    async def to_served_versions(self, values: ObjectsByKey) -> ObjectsByKey:
         """Return the objects, each converted to an API version that the server serves."""
-        values = {key: definition_v1(value) for key, value in values.items()}
-        groups = await self._fetch_groups({group_of(value) for value in values.values()})
-        return {key: in_served_version(value, groups.get(group_of(value))) for key, value in values.items()}
+        values = {key: convert_crd_to_v1(value) for key, value in values.items()}
+        groups = await self._fetch_groups({api_group(value) for value in values.values()})
+        return {key: to_served_version(value, groups.get(api_group(value))) for key, value in values.items()}
 
     async def _fetch_groups(self, groups: set[str]) -> dict[str, ApiResponse]:
         names = sorted(groups - {""})
-        responses = await self.ask([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
+        responses = await self.send_batched([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
         return dict(zip(names, responses, strict=True))
 
     async def owner_uids(self, owners: Sequence[Owner]) -> dict[tuple[str, str], str]:
@@ -85,29 +85,35 @@ class Live:
         groups = await self._fetch_groups({owner.api_version.rpartition("/")[0] for owner in owners})
         served = [owner._replace(api_version=_served_version(owner.api_version, groups)) for owner in owners]
         versions = sorted({owner.api_version for owner in served})
-        resources = dict(zip(versions, await self.ask([ask_resources(version) for version in versions]), strict=True))
-        requests = {owner: request for owner in served if (request := ask_owner(owner, resources[owner.api_version]))}
-        responses = dict(zip(requests, await self.ask(list(requests.values()), "compared"), strict=True))
+        resources = dict(
+            zip(versions, await self.send_batched([discovery_request(version) for version in versions]), strict=True)
+        )
+        requests = {
+            owner: request for owner in served if (request := owner_request(owner, resources[owner.api_version]))
+        }
+        responses = dict(zip(requests, await self.send_batched(list(requests.values()), "compared"), strict=True))
         for owner in served:
-            require_answer(f"the owner {owner.kind} {owner.name}", responses.get(owner, resources[owner.api_version]))
+            require_conclusive_response(
+                f"the owner {owner.kind} {owner.name}", responses.get(owner, resources[owner.api_version])
+            )
         return {
             (owner.namespace, owner.uid): uid for owner, response in responses.items() if (uid := live_uid(response))
         }
 
-    async def refusal(self, item: Item, response: ApiResponse) -> str:
+    async def explain_rejection(self, item: RecoveryItem, response: ApiResponse) -> str:
         """Explain why the API server rejected an item. If a webhook is down, name that webhook's configuration."""
         webhook = failed_webhook(response)
         if not webhook:
-            return refusal(item, response)
+            return rejection_message(item, response)
         if not self._webhooks:
             self._webhooks = {
                 resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}")
-                for resource in WEBHOOKS
+                for resource in WEBHOOK_RESOURCES
             }
-        return f"{webhook_fault(webhook, self._webhooks)}: {response.message.rpartition(': ')[2]}"
+        return f"{describe_webhook_failure(webhook, self._webhooks)}: {response.message.rpartition(': ')[2]}"
 
 
-def require_answer(description: str, response: ApiResponse) -> None:
+def require_conclusive_response(description: str, response: ApiResponse) -> None:
     """Raise RefusedError if the API server failed to say whether an object exists.
 
     Status 403 is accepted, so that a user who may not read the object can still recover their own namespace.
@@ -118,4 +124,4 @@ def require_answer(description: str, response: ApiResponse) -> None:
 
 def _served_version(api_version: str, groups: Mapping[str, ApiResponse]) -> str:
     stub = {"apiVersion": api_version}
-    return str(in_served_version(stub, groups.get(group_of(stub)))["apiVersion"])
+    return str(to_served_version(stub, groups.get(api_group(stub)))["apiVersion"])

@@ -8,28 +8,28 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.objects.at_rest import NO_KEYS, DecryptionError, Keys
+from orchestrator.adapters.objects.at_rest import NO_KEYS, DecryptionError, EncryptionKeys
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
-from orchestrator.adapters.stores.snapshot_file import open_keys, open_snapshot
-from orchestrator.app.session.local_snapshot import reading
-from orchestrator.core.objects.authored import MASKED, for_apply, masked
-from orchestrator.core.objects.names import custom_resource_named, resource_named
-from orchestrator.core.objects.recovery import DEFINITIONS, NAMESPACES, place_of
-from orchestrator.core.objects.selection import skipped
+from orchestrator.adapters.stores.snapshot_file import index_keys, open_snapshot
+from orchestrator.app.session.local_snapshot import reading_progress
+from orchestrator.core.objects.recovery import CRDS, NAMESPACES, creation_sort_key
+from orchestrator.core.objects.resource_names import resolve_custom_resource, resolve_resource
+from orchestrator.core.objects.sanitize import MASKED_VALUE, manifest_for_apply, mask_secret
+from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.core.text import pluralize, with_advice
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.snapshot import SnapshotError
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.schema import UnknownField
-from orchestrator.kubernetes.store import Query, Store, Stored
+from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 from orchestrator.ports import Reporter
 
 Json = Any
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class SnapshotObject:
     """A Kubernetes object that was decoded from a snapshot.
 
     Attributes:
@@ -44,14 +44,14 @@ class Found:
     needs_key: bool = False
 
 
-def open_store(path: Path, reporter: Reporter) -> Store:
+def open_object_store(path: Path, reporter: Reporter) -> ObjectStore:
     """Open a snapshot's objects for reading, showing progress. Damaged pages are skipped with a warning.
 
     Raises UsageError, or RefusedError if the file cannot be read.
     """
     damaged: list[str] = []
-    with reading(path, reporter) as progress:
-        store = Store(open_keys(path, progress, damaged))
+    with reading_progress(path, reporter) as progress:
+        store = ObjectStore(index_keys(path, progress, damaged))
     if damaged:
         with reporter.suspended():
             print(
@@ -62,19 +62,21 @@ def open_store(path: Path, reporter: Reporter) -> Store:
     return store
 
 
-def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -> Store:
+def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -> ObjectStore:
     """Open a snapshot whose objects will be written to a cluster.
 
     Unlike ``open_object_store``, this raises RefusedError if the file is damaged in any way.
     """
     try:
-        with reading(path, reporter) as progress:
-            return Store(open_snapshot(path, allow_unhashed=allow_unhashed, progress=progress).keys)
+        with reading_progress(path, reporter) as progress:
+            return ObjectStore(open_snapshot(path, allow_unhashed=allow_unhashed, progress=progress).keys)
     except SnapshotError as error:
         raise RefusedError(with_advice(error.message, "without another backup, try `snapshot get`")) from error
 
 
-def queries(store: Store, text: str, namespaces: Sequence[str], keys: Keys = NO_KEYS) -> list[Query]:
+def build_queries(
+    store: ObjectStore, text: str, namespaces: Sequence[str], keys: EncryptionKeys = NO_KEYS
+) -> list[ObjectQuery]:
     """Turn `RESOURCE[/NAME]` into one query for each namespace.
 
     Raises UsageError if the snapshot has no such resource or namespace.
@@ -85,23 +87,23 @@ def queries(store: Store, text: str, namespaces: Sequence[str], keys: Keys = NO_
     resource = _resolve_resource(store, word, keys) if text else ""
     if resource and not any(namespace for stored_resource, namespace in store.counts if stored_resource == resource):
         namespaces = ()  # as in kubectl, -n does not apply to a cluster-wide resource
-    return [Query(resource, namespace, name) for namespace in namespaces or ("",)]
+    return [ObjectQuery(resource, namespace, name) for namespace in namespaces or ("",)]
 
 
-def _resolve_resource(store: Store, word: str, keys: Keys) -> str:
+def _resolve_resource(store: ObjectStore, word: str, keys: EncryptionKeys) -> str:
     resources = {resource for resource, _ in store.counts}
     try:
-        return resource_named(word, resources)
+        return resolve_resource(word, resources)
     except UsageError:
-        definitions = read(list(store.find(Query(DEFINITIONS))), keys, secrets=False)
-        if resource_name := custom_resource_named(
+        definitions = decode_objects(list(store.find(ObjectQuery(CRDS))), keys, secrets=False)
+        if resource_name := resolve_custom_resource(
             word, (definition.value for definition in definitions if not definition.fault)
         ):
             return resource_name
         raise
 
 
-def find(store: Store, *query_groups: Sequence[Query]) -> list[Stored]:
+def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> list[StoredObject]:
     """Return the objects that match any query, sorted by key. Raises UsageError if a group of queries matches none."""
     matches = sorted(store.find(*(query for group in query_groups for query in group)), key=lambda stored: stored.key)
     for group in query_groups:
@@ -114,12 +116,14 @@ def find(store: Store, *query_groups: Sequence[Query]) -> list[Stored]:
     return matches
 
 
-def with_namespace(store: Store, stored: list[Stored], namespace: str) -> list[Stored]:
+def with_namespace_object(store: ObjectStore, stored: list[StoredObject], namespace: str) -> list[StoredObject]:
     """Add the Namespace object to the objects of a namespace, and sort them into the order of creation."""
-    return sorted((*store.find(Query(NAMESPACES, "", namespace)), *stored), key=lambda entry: place_of(entry.key))
+    return sorted(
+        (*store.find(ObjectQuery(NAMESPACES, "", namespace)), *stored), key=lambda entry: creation_sort_key(entry.key)
+    )
 
 
-def read(stored: list[Stored], keys: Keys, *, secrets: bool) -> Iterator[Found]:
+def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets: bool) -> Iterator[SnapshotObject]:
     """Decrypt and decode objects into the form in which the API serves them.
 
     Unless ``secrets`` is true, the values of Secrets are masked.
@@ -129,24 +133,26 @@ def read(stored: list[Stored], keys: Keys, *, secrets: bool) -> Iterator[Found]:
         try:
             value, unknown = schema.decode(keys.decrypt(entry.value, entry.etcd_key))
         except ObjectError as error:
-            yield Found(entry.key, {}, fault=str(error), needs_key=isinstance(error, DecryptionError))
+            yield SnapshotObject(entry.key, {}, fault=str(error), needs_key=isinstance(error, DecryptionError))
             continue
         metadata = {**(value.get("metadata") or {}), "resourceVersion": str(entry.revision)}
         value = {**value, "metadata": metadata}
         if not secrets and value.get("kind") == "Secret":
-            value, unknown = masked(value), tuple(UnknownField(field.path, (MASKED,)) for field in unknown)
-        yield Found(entry.key, value, unknown)
+            value, unknown = mask_secret(value), tuple(UnknownField(field.path, (MASKED_VALUE,)) for field in unknown)
+        yield SnapshotObject(entry.key, value, unknown)
 
 
-def applicable(objects: Iterable[Found], *, is_named: bool) -> Iterator[Found]:
+def prepare_for_apply(objects: Iterable[SnapshotObject], *, is_named: bool) -> Iterator[SnapshotObject]:
     """Yield the objects in a form for `kubectl apply`, without the fields that the cluster has added.
 
     Objects that the cluster would recreate by itself are skipped, unless the operator requested them by name.
     """
     objects = tuple(objects)
-    skips = {} if is_named else skipped({decoded.key: decoded.value for decoded in objects if not decoded.fault})
+    skips = (
+        {} if is_named else objects_to_skip({decoded.key: decoded.value for decoded in objects if not decoded.fault})
+    )
     for decoded in objects:
         if decoded.fault:
             yield decoded
         elif decoded.key not in skips:
-            yield Found(decoded.key, for_apply(decoded.value), decoded.unknown)
+            yield SnapshotObject(decoded.key, manifest_for_apply(decoded.value), decoded.unknown)

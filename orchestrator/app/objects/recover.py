@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.objects.at_rest import Keys
-from orchestrator.app.objects.encryption_keys import keys_through
-from orchestrator.app.objects.live_api import Live
+from orchestrator.adapters.objects.at_rest import EncryptionKeys
+from orchestrator.app.objects.encryption_keys import resolve_keys
+from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
-from orchestrator.app.objects.recovery_apply import carry_out, recovery_error
+from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_plan import plan_recovery
-from orchestrator.app.objects.recovery_source import Source, Wanted
-from orchestrator.app.session.local_snapshot import Located
-from orchestrator.app.sources.access import with_snapshot
-from orchestrator.core.objects.recovery import WRITTEN, Outcome, Recovery
+from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.sources.access import connect_with_snapshot
+from orchestrator.core.objects.recovery import WRITE_ACTIONS, RecoveryOutcome, RecoveryPlan
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import ApiClient, Reporter
 
@@ -35,24 +35,24 @@ class RecoverySession:
 
     api: ApiClient
     cluster_name: str
-    snapshot: Located
-    keys: Keys | Cluster
+    snapshot: ReadableSnapshot
+    keys: EncryptionKeys | Cluster
     reporter: Reporter
 
     async def recover(
-        self, request: Wanted, confirm: Callable[[Recovery], Awaitable[None]] | None
-    ) -> tuple[Recovery, Outcome | None]:
+        self, request: RecoveryRequest, confirm: Callable[[RecoveryPlan], Awaitable[None]] | None
+    ) -> tuple[RecoveryPlan, RecoveryOutcome | None]:
         """Plan the recovery, and write the objects unless ``confirm`` raises. Without ``confirm``, only plan."""
         store = open_intact_store(self.snapshot.path, self.reporter, allow_unhashed="unhashed" in request.overrides)
-        live = Live(self.api, SystemClock(), self.reporter)
-        recovery = await plan_recovery(live, Source(store, self._load_keys), request)
-        if not (confirm and recovery.written):
+        live = LiveApi(self.api, SystemClock(), self.reporter)
+        recovery = await plan_recovery(live, RecoverySource(store, self._load_keys), request)
+        if not (confirm and recovery.items_to_write):
             return recovery, None
         await confirm(recovery)
-        return recovery, await carry_out(live, recovery)
+        return recovery, await apply_recovery(live, recovery)
 
-    async def _load_keys(self) -> Keys:
-        return self.keys if isinstance(self.keys, Keys) else await keys_through(self.keys, None)
+    async def _load_keys(self) -> EncryptionKeys:
+        return self.keys if isinstance(self.keys, EncryptionKeys) else await resolve_keys(self.keys, None)
 
 
 @asynccontextmanager
@@ -60,17 +60,21 @@ async def session_on_master(
     snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], encryption_config: str | None
 ) -> AsyncIterator[RecoverySession]:
     """Connect to the cluster, and yield a session that reaches the API server through a master."""
-    from orchestrator.app.objects.api_servers import find_api  # imports SSH, which `--kubeconfig` does not need
+    from orchestrator.app.objects.api_servers import (
+        find_ready_api_server,  # imports SSH, which `--kubeconfig` does not need
+    )
 
-    async with with_snapshot(snapshot, cluster_context) as (cluster, source):
-        keys = await keys_through(cluster, encryption_config) if encryption_config else cluster
-        yield RecoverySession(await find_api(cluster), cluster.inventory.cluster, source, keys, cluster.reporter)
+    async with connect_with_snapshot(snapshot, cluster_context) as (cluster, source):
+        keys = await resolve_keys(cluster, encryption_config) if encryption_config else cluster
+        yield RecoverySession(
+            await find_ready_api_server(cluster), cluster.inventory.cluster, source, keys, cluster.reporter
+        )
 
 
-def export_error(recovery: Recovery) -> OrchestratorError | None:
+def manifest_export_error(recovery: RecoveryPlan) -> OrchestratorError | None:
     """Return the error, if any, for a recovery that is only printed as manifests.
 
     The exit code never suggests that objects were written.
     """
-    unwritten = tuple(item for item in recovery.items if item.fate not in WRITTEN)
-    return recovery_error(replace(recovery, items=unwritten, missing={}), Outcome({}), None)
+    unwritten = tuple(item for item in recovery.items if item.action not in WRITE_ACTIONS)
+    return recovery_error(replace(recovery, items=unwritten, missing_dependencies={}), RecoveryOutcome({}), None)

@@ -6,33 +6,47 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from orchestrator.app.objects.live_api import Live, require_answer
-from orchestrator.app.objects.recovery_source import Selection, Source, Wanted
+from orchestrator.app.objects.live_api import LiveApi, require_conclusive_response
+from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.addresses import SERVICES, holders, with_addresses, without_refused_address
-from orchestrator.core.objects.authored import changed_fields
-from orchestrator.core.objects.blockers import check_cluster, refuse_deletion
-from orchestrator.core.objects.compare import decide
-from orchestrator.core.objects.dependencies import BINDINGS, account_of_token, needs
-from orchestrator.core.objects.names import kubectl_name
-from orchestrator.core.objects.owners import dependents_first, managers_of, owners_of, with_owners
+from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
+from orchestrator.core.objects.compare import decide_action
+from orchestrator.core.objects.dependencies import (
+    CLUSTER_ROLE_BINDINGS,
+    cluster_wide_dependencies,
+    token_service_account,
+)
+from orchestrator.core.objects.owners import (
+    distinct_owners,
+    managed_fields_to_restore,
+    order_dependents_first,
+    with_owner_references,
+)
 from orchestrator.core.objects.recovery import (
-    BEING_DELETED,
-    DEFINITIONS,
+    BEING_DELETED_REASON,
+    CRDS,
     NAMESPACES,
     VOLUMES,
-    WRITTEN,
-    Item,
-    Recovery,
+    WRITE_ACTIONS,
+    ObjectsByKey,
     RecoveryAction,
-    Values,
-    in_order,
-    parents,
+    RecoveryItem,
+    RecoveryPlan,
+    prerequisite_keys,
+    sort_for_writing,
 )
-from orchestrator.core.objects.requests import ask_for, is_early, is_taken, write
-from orchestrator.core.objects.selection import skipped
-from orchestrator.core.objects.served_versions import stores_status
-from orchestrator.core.objects.volumes import awaited_volume, reconnect, volume_of
+from orchestrator.core.objects.requests import get_object_request, is_retryable, is_write_conflict, write_request
+from orchestrator.core.objects.resource_names import kubectl_name
+from orchestrator.core.objects.sanitize import changed_fields
+from orchestrator.core.objects.served_versions import has_inline_status
+from orchestrator.core.objects.service_addresses import (
+    SERVICES,
+    services_by_address,
+    with_old_addresses,
+    without_rejected_address,
+)
+from orchestrator.core.objects.skip_rules import objects_to_skip
+from orchestrator.core.objects.volumes import plan_volume_binding, requested_volume, unbound_volume
 from orchestrator.core.text import pluralize
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -42,22 +56,22 @@ _KUBE_SYSTEM = ObjectKey(NAMESPACES, "", "kube-system")
 _DRY_RUN_NAMESPACE = "default"
 """The namespace that is used for the dry run of objects whose own namespace does not exist yet."""
 _NAMED_OBJECT_REMARKS = {
-    RecoveryAction.ENDED: "it had finished, and may run again",
-    RecoveryAction.MADE_AGAIN: "a controller manages it, and may replace it",
+    RecoveryAction.FINISHED: "it had finished, and may run again",
+    RecoveryAction.RECREATED_BY_CONTROLLER: "a controller manages it, and may replace it",
 }
 """Remarks on objects that would normally be skipped, but are recovered because the operator named them."""
 
 
-async def plan_recovery(live: Live, source: Source, request: Wanted) -> Recovery:
+async def plan_recovery(live: LiveApi, source: RecoverySource, request: RecoveryRequest) -> RecoveryPlan:
     """Decide what to do with each object, and test each write with a server-side dry run.
 
     Raises UsageError if the snapshot has no such object. Raises RefusedError if the snapshot is from another cluster or
     was taken while the objects were being deleted, or if a live namespace is being deleted.
     """
     selection = await source.select(request)
-    kube_system = (await source.supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
-    (response,) = await live.ask([ask_for(_KUBE_SYSTEM, "v1")])
-    cluster_check = check_cluster(kube_system["metadata"].get("uid", ""), response, request.overrides)
+    kube_system = (await source.read_supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
+    (response,) = await live.send_batched([get_object_request(_KUBE_SYSTEM, "v1")])
+    cluster_check = check_same_cluster(kube_system["metadata"].get("uid", ""), response, request.overrides)
     live.reporter.note(f"asking the API server about {pluralize(len(selection.values), 'object')}")
     recovery = await _RecoveryPlanner(live, source, request).plan(selection)
     return replace(recovery, cluster_check=cluster_check)
@@ -73,172 +87,195 @@ class _RecoveryPlanner:
         absent_namespaces: The namespaces that do not exist in the live cluster yet.
     """
 
-    live: Live
-    source: Source
-    request: Wanted
+    live: LiveApi
+    source: RecoverySource
+    request: RecoveryRequest
     stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)
     responses: dict[ObjectKey, ApiResponse] = field(default_factory=dict)
     absent_namespaces: set[str] = field(default_factory=set)
 
-    async def plan(self, selection: Selection) -> Recovery:
+    async def plan(self, selection: Selection) -> RecoveryPlan:
         """Plan the recovery of the selected objects and of the namespaces and definitions that they need."""
-        selects_everything = not (self.request.what or self.request.labels)
+        selects_everything = not (self.request.resources or self.request.labels)
         whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.request.namespaces if selects_everything}
-        parent_objects = await self.source.supporting(parents(selection.values))
-        refuse_deletion(parent_objects, self.request.overrides)
-        live_owners = await self.live.owner_uids(owners_of({**parent_objects, **selection.values}))
-        skip_reasons = skipped(selection.values, live_owners)
+        parent_objects = await self.source.read_supporting(prerequisite_keys(selection.values))
+        check_not_being_deleted(parent_objects, self.request.overrides)
+        live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
+        skip_reasons = objects_to_skip(selection.values, live_owners)
         skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
         chosen = {key: value for key, value in selection.values.items() if key not in skips}
-        needed = (parents(chosen) | whole_namespaces) - chosen.keys()
+        needed = (prerequisite_keys(chosen) | whole_namespaces) - chosen.keys()
         items = await self._plan_parents(
             {key: value for key, value in parent_objects.items() if key in needed}, whole_namespaces
         )
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
-        created = {item.key: self.stored[item.key] for item in items if item.fate is RecoveryAction.CREATE}
-        refuse_deletion(created, self.request.overrides)
+        created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
+        check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
         items = await self._with_addresses(await self._with_volumes(self._with_owners(items, live_owners)))
         items, refused = await self._dry_run(items)
-        ordered = in_order(
-            (*map(self._with_changed_fields, items), *selection.unreadable, *map(Item, skips, skips.values()))
+        ordered = sort_for_writing(
+            (*map(self._with_changed_fields, items), *selection.unreadable, *map(RecoveryItem, skips, skips.values()))
         )
-        written_keys = (item.key for item in ordered if item.fate in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
-        unknown = {key: paths for key in written_keys if (paths := self.source.unknown.get(key))}
+        written_keys = (item.key for item in ordered if item.action in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
+        unknown = {key: paths for key in written_keys if (paths := self.source.unknown_fields.get(key))}
         missing = await self._missing_dependencies(chosen, {item.key for item in items})
-        return Recovery(ordered, refused, unknown, missing, instances=self._omitted_custom_resources(chosen))
+        return RecoveryPlan(
+            ordered, refused, unknown, missing, unselected_resources=self._omitted_custom_resources(chosen)
+        )
 
-    async def _plan_parents(self, needed: Values, requested: Collection[ObjectKey]) -> list[Item]:
+    async def _plan_parents(self, needed: ObjectsByKey, requested: Collection[ObjectKey]) -> list[RecoveryItem]:
         """Return the items for namespaces and custom resource definitions that are missing or were requested."""
         items = await self._compare(needed, {})
-        if deleted := [item.key.name for item in items if item.why == BEING_DELETED]:
+        if deleted := [item.key.name for item in items if item.reason == BEING_DELETED_REASON]:
             raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", suggest_retry())
         self.absent_namespaces = {
-            item.key.name for item in items if item.key.resource == NAMESPACES and item.fate is RecoveryAction.CREATE
+            item.key.name for item in items if item.key.resource == NAMESPACES and item.action is RecoveryAction.CREATE
         }
-        return [item for item in items if item.fate is RecoveryAction.CREATE or item.key in requested]
+        return [item for item in items if item.action is RecoveryAction.CREATE or item.key in requested]
 
-    async def _with_prerequisites(self, items: list[Item]) -> list[Item]:
+    async def _with_prerequisites(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Mark the token Secrets whose service account is gone, and the existing volume claims whose volume is gone."""
         planned = {item.key for item in items}
         needed: dict[ObjectKey, ObjectKey] = {}
         for item in items:
-            if name := awaited_volume(item, self.responses[item.key]):
+            if name := unbound_volume(item, self.responses[item.key]):
                 needed[item.key] = ObjectKey(VOLUMES, "", name)
-            elif item.fate is RecoveryAction.CREATE and (account := account_of_token(item.key, item.value)):
+            elif item.action is RecoveryAction.CREATE and (account := token_service_account(item.key, item.value)):
                 needed[item.key] = account
         needed = {key: dependency for key, dependency in needed.items() if dependency not in planned}
-        responses = dict(zip(needed, await self.live.ask([ask_for(key, "v1") for key in needed.values()]), strict=True))
+        responses = dict(
+            zip(
+                needed,
+                await self.live.send_batched([get_object_request(key, "v1") for key in needed.values()]),
+                strict=True,
+            )
+        )
         for key, response in responses.items():
-            require_answer(kubectl_name(needed[key]), response)
+            require_conclusive_response(kubectl_name(needed[key]), response)
         gone = {key: needed[key] for key, response in responses.items() if response.status == _NOT_FOUND.status}
         return [_mark_missing_dependency(item, gone[item.key]) if item.key in gone else item for item in items]
 
-    async def _fetch_live(self, values: Values) -> None:
-        self.stored |= await self.live.in_served_versions(values)
+    async def _fetch_live(self, values: ObjectsByKey) -> None:
+        self.stored |= await self.live.to_served_versions(values)
         keys = [key for key in values if key.namespace not in self.absent_namespaces]
-        responses = await self.live.ask([ask_for(key, self.stored[key]["apiVersion"]) for key in keys], "compared")
+        responses = await self.live.send_batched(
+            [get_object_request(key, self.stored[key]["apiVersion"]) for key in keys], "compared"
+        )
         self.responses |= dict.fromkeys(values, _NOT_FOUND) | dict(zip(keys, responses, strict=True))
 
-    async def _compare(self, values: Values, parent_objects: Values) -> list[Item]:
+    async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
         await self._fetch_live(values)
         items = []
         for key in values:
-            value, definition = self.stored[key], parent_objects.get(ObjectKey(DEFINITIONS, "", key.resource))
-            with_status = definition is not None and stores_status(definition, value["apiVersion"])
-            item = decide(key, value, self.responses[key], replaces=self.request.replaces, with_status=with_status)
+            value, definition = self.stored[key], parent_objects.get(ObjectKey(CRDS, "", key.resource))
+            with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
+            item = decide_action(
+                key, value, self.responses[key], replace_existing=self.request.replaces, with_status=with_status
+            )
             uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
-            managers = managers_of(value) if item.fate is RecoveryAction.CREATE else ()
-            items.append(replace(item, uid=uid, managers=managers, was_encrypted=was_encrypted))
+            managers = managed_fields_to_restore(value) if item.action is RecoveryAction.CREATE else ()
+            items.append(replace(item, snapshot_uid=uid, managed_fields=managers, was_encrypted=was_encrypted))
         return items
 
-    def _with_owners(self, items: list[Item], live_owners: Mapping[tuple[str, str], str]) -> list[Item]:
-        uids_to_create = {item.uid for item in items if item.fate is RecoveryAction.CREATE}
-        return dependents_first(
-            with_owners(item, self.stored[item.key], self.responses[item.key], live_owners, uids_to_create)
+    def _with_owners(self, items: list[RecoveryItem], live_owners: Mapping[tuple[str, str], str]) -> list[RecoveryItem]:
+        uids_to_create = {item.snapshot_uid for item in items if item.action is RecoveryAction.CREATE}
+        return order_dependents_first(
+            with_owner_references(item, self.stored[item.key], self.responses[item.key], live_owners, uids_to_create)
             for item in items
         )
 
-    async def _with_volumes(self, items: list[Item]) -> list[Item]:
+    async def _with_volumes(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Add the changes to PersistentVolumes that bind recreated volume claims to their old data."""
-        keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := volume_of(item))}
-        responses = await self.live.ask([ask_for(key, "v1") for key in keys.values()])
-        live_volumes, stored = dict(zip(keys, responses, strict=True)), await self.source.supporting(keys.values())
+        keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := requested_volume(item))}
+        responses = await self.live.send_batched([get_object_request(key, "v1") for key in keys.values()])
+        live_volumes, stored = dict(zip(keys, responses, strict=True)), await self.source.read_supporting(keys.values())
         self.stored |= stored
-        planned: list[Item] = []
+        planned: list[RecoveryItem] = []
         for item in items:
-            name, empty = volume_of(item), self.request.empty_volumes
-            planned += reconnect(item, live_volumes[name], stored.get(keys[name]), empty=empty) if name else (item,)
+            name, empty = requested_volume(item), self.request.empty_volumes
+            planned += (
+                plan_volume_binding(item, live_volumes[name], stored.get(keys[name]), allow_empty=empty)
+                if name
+                else (item,)
+            )
         return planned
 
-    async def _with_addresses(self, items: list[Item]) -> list[Item]:
-        is_needed = any(item.key.resource == SERVICES and item.fate is RecoveryAction.CREATE for item in items)
-        address_holders = holders(await self.live.list_all("/api/v1/services")) if is_needed else {}
+    async def _with_addresses(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        is_needed = any(item.key.resource == SERVICES and item.action is RecoveryAction.CREATE for item in items)
+        address_holders = services_by_address(await self.live.list_all("/api/v1/services")) if is_needed else {}
         return [
-            with_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
+            with_old_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
             if item.key.resource == SERVICES
             else item
             for item in items
         ]
 
-    async def _dry_run(self, items: Sequence[Item]) -> tuple[list[Item], dict[ObjectKey, str]]:
+    async def _dry_run(self, items: Sequence[RecoveryItem]) -> tuple[list[RecoveryItem], dict[ObjectKey, str]]:
         """Test each write with a server-side dry run.
 
         If the API server rejects a Service's address, the item is tried again without it. Return the amended items,
         and the reason for each other rejection.
         """
         new_definitions = {
-            item.key.name for item in items if item.fate is RecoveryAction.CREATE and item.key.resource == DEFINITIONS
+            item.key.name for item in items if item.action is RecoveryAction.CREATE and item.key.resource == CRDS
         }
-        pending = [item for item in items if item.fate in WRITTEN and item.key.resource not in new_definitions]
-        amended, refused = dict[ObjectKey, Item](), dict[ObjectKey, str]()
+        pending = [item for item in items if item.action in WRITE_ACTIONS and item.key.resource not in new_definitions]
+        amended, refused = dict[ObjectKey, RecoveryItem](), dict[ObjectKey, str]()
         while pending:
             requests = [
-                write(item, rehearse_in=_DRY_RUN_NAMESPACE if item.key.namespace in self.absent_namespaces else "")
+                write_request(
+                    item, dry_run_namespace=_DRY_RUN_NAMESPACE if item.key.namespace in self.absent_namespaces else ""
+                )
                 for item in pending
             ]
-            responses = await self.live.ask(requests, "tried")
+            responses = await self.live.send_batched(requests, "tried")
             pairs, pending = zip(pending, responses, strict=True), []
             for item, response in pairs:
-                if changed := without_refused_address(item, response):
+                if changed := without_rejected_address(item, response):
                     amended[item.key] = changed
                     pending.append(changed)
                 elif not (
-                    response.is_good or is_early(item, response) or is_taken(response) or "dry run" in response.message
+                    response.is_success
+                    or is_retryable(item, response)
+                    or is_write_conflict(response)
+                    or "dry run" in response.message
                 ):
-                    refused[item.key] = await self.live.refusal(item, response)
+                    refused[item.key] = await self.live.explain_rejection(item, response)
         return [amended.get(item.key, item) for item in items], refused
 
-    def _with_changed_fields(self, item: Item) -> Item:
-        if item.fate is not RecoveryAction.CREATE:
+    def _with_changed_fields(self, item: RecoveryItem) -> RecoveryItem:
+        if item.action is not RecoveryAction.CREATE:
             return item
-        return replace(item, changed=changed_fields(self.stored[item.key], item.value))
+        return replace(item, changed_fields=changed_fields(self.stored[item.key], item.value))
 
-    async def _missing_dependencies(self, chosen: Values, planned: Collection[ObjectKey]) -> dict[ObjectKey, ObjectKey]:
+    async def _missing_dependencies(
+        self, chosen: ObjectsByKey, planned: Collection[ObjectKey]
+    ) -> dict[ObjectKey, ObjectKey]:
         """Return the cluster-wide dependencies that only the snapshot has, each with a chosen object that needs it."""
-        needed = needs(chosen, await self.source.all_of(BINDINGS))
-        stored = await self.source.supporting(key for key in needed if key not in planned)
+        needed = cluster_wide_dependencies(chosen, await self.source.read_all_supporting(CLUSTER_ROLE_BINDINGS))
+        stored = await self.source.read_supporting(key for key in needed if key not in planned)
         await self._fetch_live(stored)
         for key in stored:
-            require_answer(kubectl_name(key), self.responses[key])
+            require_conclusive_response(kubectl_name(key), self.responses[key])
         return {key: needed[key] for key in stored if self.responses[key].status == _NOT_FOUND.status}
 
-    def _omitted_custom_resources(self, chosen: Values) -> tuple[str, ...]:
+    def _omitted_custom_resources(self, chosen: ObjectsByKey) -> tuple[str, ...]:
         """Return the custom resources whose definition is chosen but whose objects in the snapshot are not."""
-        defined = {key.name for key in chosen if key.resource == DEFINITIONS} - {key.resource for key in chosen}
+        defined = {key.name for key in chosen if key.resource == CRDS} - {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 
 
-def _with_named_remark(item: Item, skip_reasons: Mapping[ObjectKey, RecoveryAction]) -> Item:
+def _with_named_remark(item: RecoveryItem, skip_reasons: Mapping[ObjectKey, RecoveryAction]) -> RecoveryItem:
     """Add a remark to an item that would have been skipped if the operator had not named it."""
     remark = _NAMED_OBJECT_REMARKS.get(skip_reasons[item.key]) if item.key in skip_reasons else None
-    return item.noting(remark) if remark else item
+    return item.with_remark(remark) if remark else item
 
 
-def _mark_missing_dependency(item: Item, dependency: ObjectKey) -> Item:
+def _mark_missing_dependency(item: RecoveryItem, dependency: ObjectKey) -> RecoveryItem:
     if dependency.resource == VOLUMES:
         reason = f"its volume {dependency.name} is gone; for an empty one, delete the claim and add --empty-volumes"
-        return replace(item.noting(reason), is_waiting=True)
-    return Item(
-        item.key, RecoveryAction.IN_THE_WAY, f"its account is gone: recover serviceaccounts/{dependency.name} with it"
+        return replace(item.with_remark(reason), is_waiting=True)
+    return RecoveryItem(
+        item.key, RecoveryAction.CONFLICT, f"its account is gone: recover serviceaccounts/{dependency.name} with it"
     )

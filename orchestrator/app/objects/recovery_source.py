@@ -6,23 +6,23 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.adapters.objects.at_rest import NO_KEYS, Keys
+from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys
 from orchestrator.app.objects import reading
-from orchestrator.core.objects.blockers import refuse_deletion
-from orchestrator.core.objects.dependencies import CLUSTER_WIDE
-from orchestrator.core.objects.recovery import DEFINITIONS, NAMESPACES, VOLUMES, Item, RecoveryAction, Values
-from orchestrator.core.objects.selector import parse_selector
+from orchestrator.core.objects.blockers import check_not_being_deleted
+from orchestrator.core.objects.dependencies import DEPENDENCY_RESOURCES
+from orchestrator.core.objects.label_selector import parse_selector
+from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.api_groups import NOT_SERVED, served_as
-from orchestrator.kubernetes.fields import encryption_of
+from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
+from orchestrator.kubernetes.fields import encryption_key
 from orchestrator.kubernetes.registry import ObjectKey
-from orchestrator.kubernetes.store import Query, Store, Stored
+from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 
-_SUPPORTING_RESOURCES = (NAMESPACES, DEFINITIONS, VOLUMES, *CLUSTER_WIDE)
+_SUPPORTING_RESOURCES = (NAMESPACES, CRDS, VOLUMES, *DEPENDENCY_RESOURCES)
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class RecoveryRequest:
     """The objects that the operator wants to recover, and the options of the recovery.
 
     Attributes:
@@ -33,7 +33,7 @@ class Wanted:
         overrides: The names of the checks to override.
     """
 
-    what: tuple[str, ...] = ()
+    resources: tuple[str, ...] = ()
     namespaces: tuple[str, ...] = ()
     labels: str = ""
     replaces: bool = False
@@ -51,13 +51,13 @@ class Selection:
         unreadable: The matching objects that could not be decoded, or that no known API serves.
     """
 
-    values: Values
+    values: ObjectsByKey
     named: frozenset[ObjectKey]
-    unreadable: tuple[Item, ...]
+    unreadable: tuple[RecoveryItem, ...]
 
 
 @dataclass(slots=True)
-class Source:
+class RecoverySource:
     """The snapshot from which objects are recovered.
 
     Attributes:
@@ -66,17 +66,17 @@ class Source:
         encrypted: The objects read so far that were encrypted at rest.
     """
 
-    store: Store
-    fetch_keys: Callable[[], Awaitable[Keys]]
-    unknown: dict[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
+    store: ObjectStore
+    fetch_keys: Callable[[], Awaitable[EncryptionKeys]]
+    unknown_fields: dict[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
     encrypted: set[ObjectKey] = field(default_factory=set)
-    _keys: Keys | None = None
-    _supporting: dict[ObjectKey, Stored] = field(default_factory=dict)
+    _keys: EncryptionKeys | None = None
+    _supporting: dict[ObjectKey, StoredObject] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._supporting = {stored.key: stored for stored in self.store.find(*map(Query, _SUPPORTING_RESOURCES))}
+        self._supporting = {stored.key: stored for stored in self.store.find(*map(ObjectQuery, _SUPPORTING_RESOURCES))}
 
-    async def supporting(self, keys: Iterable[ObjectKey]) -> dict[ObjectKey, dict[str, Any]]:
+    async def read_supporting(self, keys: Iterable[ObjectKey]) -> dict[ObjectKey, dict[str, Any]]:
         """Decode the given supporting objects, leaving out those that are absent or unreadable.
 
         Supporting objects are those that others depend on: namespaces, custom resource definitions, volumes, classes
@@ -85,32 +85,34 @@ class Source:
         objects = await self._decode([self._supporting[key] for key in keys if key in self._supporting])
         return {decoded.key: decoded.value for decoded in objects if not decoded.fault}
 
-    async def all_of(self, resource: str) -> Values:
+    async def read_all_supporting(self, resource: str) -> ObjectsByKey:
         """Return all readable supporting objects of one resource type."""
-        return await self.supporting(key for key in self._supporting if key.resource == resource)
+        return await self.read_supporting(key for key in self._supporting if key.resource == resource)
 
-    async def select(self, request: Wanted) -> Selection:
+    async def select(self, request: RecoveryRequest) -> Selection:
         """Return the objects that match a request.
 
         Raises UsageError if the snapshot lacks a requested object, and RefusedError if a requested namespace was being
         deleted when the snapshot was taken.
         """
         matches = parse_selector(request.labels)
-        namespaces = await self.supporting(ObjectKey(NAMESPACES, "", name) for name in request.namespaces)
-        refuse_deletion(namespaces, request.overrides)
-        definitions = [stored for key, stored in self._supporting.items() if key.resource == DEFINITIONS]
+        namespaces = await self.read_supporting(ObjectKey(NAMESPACES, "", name) for name in request.namespaces)
+        check_not_being_deleted(namespaces, request.overrides)
+        definitions = [stored for key, stored in self._supporting.items() if key.resource == CRDS]
         keys = await self._keys_for(definitions)
-        query_groups = [reading.queries(self.store, word, request.namespaces, keys) for word in request.what or ("",)]
+        query_groups = [
+            reading.build_queries(self.store, word, request.namespaces, keys) for word in request.resources or ("",)
+        ]
         queries = [query for group in query_groups for query in group]
         resources = {query.resource for query in queries}
-        values, unreadable = dict[ObjectKey, dict[str, Any]](), list[Item]()
-        for decoded in await self._decode(reading.find(self.store, *query_groups)):
+        values, unreadable = dict[ObjectKey, dict[str, Any]](), list[RecoveryItem]()
+        for decoded in await self._decode(reading.find_objects(self.store, *query_groups)):
             is_selected = decoded.fault or matches(decoded.value["metadata"].get("labels") or {})
             if not is_selected or decoded.key.resource in NOT_SERVED - resources:
                 continue
-            if decoded.fault or not served_as(decoded.key.resource):
+            if decoded.fault or not api_resource(decoded.key.resource):
                 unreadable.append(
-                    Item(decoded.key, RecoveryAction.UNREADABLE, decoded.fault or "no known API serves it")
+                    RecoveryItem(decoded.key, RecoveryAction.UNREADABLE, decoded.fault or "no known API serves it")
                 )
             else:
                 values[decoded.key] = decoded.value
@@ -119,17 +121,17 @@ class Source:
         named = frozenset(key for key in values if any(query.name and query.matches(key) for query in queries))
         return Selection(values, named, tuple(unreadable))
 
-    async def _keys_for(self, stored: list[Stored]) -> Keys:
-        encrypted = {entry.key for entry in stored if encryption_of(entry.value)}
+    async def _keys_for(self, stored: list[StoredObject]) -> EncryptionKeys:
+        encrypted = {entry.key for entry in stored if encryption_key(entry.value)}
         self.encrypted |= encrypted
         if encrypted and self._keys is None:
             self._keys = await self.fetch_keys()
         return self._keys or NO_KEYS
 
-    async def _decode(self, stored: list[Stored]) -> list[reading.Found]:
+    async def _decode(self, stored: list[StoredObject]) -> list[reading.SnapshotObject]:
         """Decode objects and record their unknown fields, except those in the status, which is never recovered."""
-        objects = list(reading.read(stored, await self._keys_for(stored), secrets=True))
+        objects = list(reading.decode_objects(stored, await self._keys_for(stored), secrets=True))
         for decoded in objects:
             if paths := tuple(path for path, _ in decoded.unknown if not path.startswith("status.")):
-                self.unknown[decoded.key] = paths
+                self.unknown_fields[decoded.key] = paths
         return objects

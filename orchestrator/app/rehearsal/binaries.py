@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.adapters.rehearsal.image import copy_programs
+from orchestrator.adapters.rehearsal.image import copy_binaries
 from orchestrator.app.sources.locations import private_spool
-from orchestrator.core.rehearsal.api import API_SERVER
+from orchestrator.core.rehearsal.api import API_SERVER_BINARY
 from orchestrator.errors import UsageError
 from orchestrator.ports import Reporter
 
@@ -17,7 +17,7 @@ _ETCD, _TOOLS = "etcd", ("etcdutl", "etcdctl")
 
 
 @dataclass(frozen=True, slots=True)
-class RehearsalPrograms:
+class RehearsalBinaries:
     """The binaries that the operator has chosen for a rehearsal.
 
     A binary that is not specified is looked up on the machine that runs the rehearsal.
@@ -42,7 +42,7 @@ class RehearsalPrograms:
         return bool(self.api or self.api_server or self.encryption)
 
     @contextmanager
-    def unpacked(self, reporter: Reporter) -> Iterator[RehearsalPrograms]:
+    def extract_images(self, reporter: Reporter) -> Iterator[RehearsalBinaries]:
         """Extract the binaries from the images into a temporary directory, and yield a copy that refers to them.
 
         Raises UsageError.
@@ -53,17 +53,17 @@ class RehearsalPrograms:
         with private_spool() as spool:
             for image in self.images:
                 reporter.note(f"copying binaries out of {image}")
-                copy_programs(image, (_ETCD, *_TOOLS, API_SERVER), spool.path)
+                copy_binaries(image, (_ETCD, *_TOOLS, API_SERVER_BINARY), spool.path)
             extracted = {path.name: path for path in spool.path.iterdir()}
             etcd = self.etcd or (spool.path if _ETCD in extracted else None)
-            yield replace(self, etcd=etcd, api_server=self.api_server or extracted.get(API_SERVER), images=())
+            yield replace(self, etcd=etcd, api_server=self.api_server or extracted.get(API_SERVER_BINARY), images=())
 
-    def to_send(self) -> dict[str, Path]:
+    def files_to_upload(self) -> dict[str, Path]:
         """Return the files to upload to a host, keyed by their names on that host.
 
         They need not be executable on the laptop. Raises UsageError if one is missing.
         """
-        files = {API_SERVER: self.api_server} if self.api_server else {}
+        files = {API_SERVER_BINARY: self.api_server} if self.api_server else {}
         if self.api_server and not self.api_server.is_file():
             raise UsageError(f"no binary {self.api_server}: name it with --kube-apiserver")
         if self.etcd:
@@ -74,8 +74,8 @@ class RehearsalPrograms:
                 files[name] = self.etcd / name
         return files
 
-    def refuse_unfit(self, host: str) -> None:
+    def require_usable_on(self, host: str) -> None:
         """Raise UsageError if a binary is missing, or if encryption keys would have to be sent to the host."""
-        self.to_send()
+        self.files_to_upload()
         if self.encryption and not self.encryption.startswith(f"{host}:/"):
             raise UsageError(f"keys are not sent to a host: name its own file, --encryption-config {host}:PATH")

@@ -12,37 +12,44 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from orchestrator.adapters.source import FileSource
+from orchestrator.adapters.push_source import FileSource
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.rehearsal.binaries import RehearsalPrograms
+from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import new_attempt
-from orchestrator.app.session.local_snapshot import Located
-from orchestrator.app.session.refusals import refuse_ambiguous, refuse_claimed
+from orchestrator.app.session.ids import new_attempt_name
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.refusals import refuse_ambiguous_etcd, refuse_claimed
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
-from orchestrator.core.plans.steps import script_of
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.plans.steps import step_script
 from orchestrator.core.rehearsal import api as api_rehearsal
-from orchestrator.core.rehearsal.result import LOG_BYTES, Rehearsal, read_rehearsal, within_s
-from orchestrator.core.runs.markers import number
-from orchestrator.core.timeouts import MARK_S
+from orchestrator.core.rehearsal.result import WAL_RESERVE_BYTES, Rehearsal, read_rehearsal, restore_timeout_s
+from orchestrator.core.runs.markers import attempt_number
+from orchestrator.core.timeouts import SMALL_WRITE_S
 from orchestrator.engine.host_file import read_text
-from orchestrator.engine.observe import refuse_silent
+from orchestrator.engine.observe import raise_if_unreachable
 from orchestrator.errors import LockedError, OrchestratorError, RefusedError, suggest_retry
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.ports import HostReadError, Remote
 
-RUN, PREPARE, SERVE, REMOVE = "rehearsal", "rehearse.prepare", "rehearse.serve", "rehearse.remove"
+REHEARSAL_RUN, PREPARE_STEP, SERVE_STEP, REMOVE_STEP = (
+    "rehearsal",
+    "rehearse.prepare",
+    "rehearse.serve",
+    "rehearse.remove",
+)
 _SETTLE_S = 60.0
 """How long to wait for an earlier rehearsal. An abandoned one ends by itself, within this time if it is small."""
 
 
-async def rehearse_on(cluster: Cluster, host: str, source: Located, binaries: RehearsalPrograms) -> Rehearsal:
+async def rehearse_on_host(
+    cluster: Cluster, host: str, source: ReadableSnapshot, binaries: RehearsalBinaries
+) -> Rehearsal:
     """Upload the snapshot and the chosen binaries to a host, and rehearse there. Raises OrchestratorError."""
     cluster.reporter.note(f"reading {source.address}")
     reader = ContentsReader()
@@ -65,21 +72,25 @@ async def rehearse_on(cluster: Cluster, host: str, source: Located, binaries: Re
     cluster.reporter.note(
         f"restoring and serving the snapshot on {host}" + (", with an API server" if api_values else "")
     )
-    limit_s = 2 * within_s(facts.size_bytes) + api_rehearsal.READY_S if api_values else within_s(facts.size_bytes)
+    limit_s = (
+        2 * restore_timeout_s(facts.size_bytes) + api_rehearsal.API_READY_TIMEOUT_S
+        if api_values
+        else restore_timeout_s(facts.size_bytes)
+    )
     values = {**host_values, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
-    log = await workdir.run_step(SERVE, 2 * limit_s, {**values, "options": (), **api_values})
+    log = await workdir.run_step(SERVE_STEP, 2 * limit_s, {**values, "options": (), **api_values})
     try:
         rehearsal = read_rehearsal(facts, host, log)
         return (
-            replace(rehearsal, api=api_rehearsal.read_listed(contents, await workdir.read_listing()))
+            replace(rehearsal, api=api_rehearsal.read_listings(contents, await workdir.read_listing()))
             if api_values
             else rehearsal
         )
-    except (AnswerError, HostReadError) as error:
+    except (ResponseError, HostReadError) as error:
         raise OrchestratorError(f"{host}: {error}") from error
 
 
-def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] | None) -> Values:
+def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] | None) -> ScriptValues:
     """Return the script values for starting an API server and listing the objects.
 
     Raises UsageError if objects are encrypted and there is no encryption configuration.
@@ -87,26 +98,31 @@ def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] 
     if not encryption:
         api_rehearsal.refuse_encrypted(contents)
     return {
-        "resources": " ".join(api_rehearsal.resources_in(contents)),
-        "egress": json.dumps(api_rehearsal.NOWHERE),
+        "resources": " ".join(api_rehearsal.resources_to_list(contents)),
+        "egress": json.dumps(api_rehearsal.BLOCKED_EGRESS_CONFIG),
         "options": api_rehearsal.server_options(contents.prefix, encryption, api_flags),
     }
 
 
 async def _prepare(
-    workdir: _RemoteWorkdir, facts: SnapshotFacts, host_values: Values, binaries: RehearsalPrograms
+    workdir: _RemoteWorkdir, facts: SnapshotFacts, host_values: ScriptValues, binaries: RehearsalBinaries
 ) -> None:
     """Upload the binaries, and have the host check them and its free disk space and memory.
 
     Raises OrchestratorError.
     """
-    files = binaries.to_send()
+    files = binaries.files_to_upload()
     for name, path in files.items():
         await workdir.upload(path, name)
-    memory_bytes = facts.size_bytes + LOG_BYTES + api_rehearsal.MEMORY_BYTES * binaries.needs_api
-    requirements = {"disk_kb": str((2 * facts.size_bytes + LOG_BYTES) >> 10), "memory_kb": str(memory_bytes >> 10)}
+    memory_bytes = facts.size_bytes + WAL_RESERVE_BYTES + api_rehearsal.API_MEMORY_BYTES * binaries.needs_api
+    requirements = {
+        "disk_kb": str((2 * facts.size_bytes + WAL_RESERVE_BYTES) >> 10),
+        "memory_kb": str(memory_bytes >> 10),
+    }
     api = "yes" if binaries.needs_api else ""
-    await workdir.run_step(PREPARE, MARK_S, {**requirements, **host_values, "api": api, "brought": tuple(files)})
+    await workdir.run_step(
+        PREPARE_STEP, SMALL_WRITE_S, {**requirements, **host_values, "api": api, "brought": tuple(files)}
+    )
 
 
 class _RemoteWorkdir:
@@ -114,7 +130,7 @@ class _RemoteWorkdir:
 
     def __init__(self, cluster: Cluster, remote: Remote, attempt: str) -> None:
         self._cluster, self._remote, self._attempt = cluster, remote, attempt
-        self._directory = f"{cluster.inventory.host(remote.name).paths.state}/{RUN}"
+        self._directory = f"{cluster.inventory.host(remote.name).paths.state}/{REHEARSAL_RUN}"
 
     async def upload(self, path: Path, name: str, sha256: str = "") -> None:
         """Upload a file to the directory. Raises OrchestratorError."""
@@ -131,18 +147,20 @@ class _RemoteWorkdir:
 
     async def run_step(self, step: str, limit_s: float, values: dict[str, str | tuple[str, ...]]) -> str:
         """Run one step on the host, and return its output. Raises OrchestratorError."""
-        script = Script(file=script_of(step), values=values, timeout_s=limit_s)
+        script = Script(file=step_script(step), values=values, timeout_s=limit_s)
         outcome = await self._remote.run_action(step, self._attempt, self._cluster.command(script))
         self._require_success(outcome)
         return outcome.log
 
     async def read_listing(self) -> str:
         """Return the API server's listing of the objects. Raises HostReadError."""
-        return await read_text(self._remote, f"{self._directory}/steps/{SERVE}/{self._attempt}/listed")
+        return await read_text(self._remote, f"{self._directory}/steps/{SERVE_STEP}/{self._attempt}/listed")
 
     async def remove(self) -> None:
         """Delete the uploaded files. If this fails, the next rehearsal on the host deletes them."""
-        await self._remote.run_action(REMOVE, self._attempt, self._cluster.command(Script(file=script_of(REMOVE))))
+        await self._remote.run_action(
+            REMOVE_STEP, self._attempt, self._cluster.command(Script(file=step_script(REMOVE_STEP)))
+        )
 
     def _require_success(self, outcome: ActionOutcome) -> None:
         if outcome.result is ActionResult.FAILED:
@@ -156,12 +174,12 @@ class _RemoteWorkdir:
 async def _connect_host(cluster: Cluster, host: str) -> Remote:
     """Connect to a host, which may also be a worker or a bastion. Raises UnreachableError or LoginError."""
     await cluster.connect([host])
-    if failure := cluster.opened.failures.get(host):
-        refuse_silent({host: failure}, "repair the connection, or choose another host")
+    if failure := cluster.connections.failures.get(host):
+        raise_if_unreachable({host: failure}, "repair the connection, or choose another host")
     return cluster.remotes[host]
 
 
-async def _observe_host(cluster: Cluster, host: str) -> tuple[Values, ApiServerFacts]:
+async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiServerFacts]:
     """Return the script values that locate the host's own etcd and API server, and the facts of that API server.
 
     The values are empty for a component that the host lacks. Raises LockedError if a run holds the host.
@@ -170,9 +188,12 @@ async def _observe_host(cluster: Cluster, host: str) -> tuple[Values, ApiServerF
         return {}, ApiServerFacts(is_installed=False)
     observation = await cluster.observe({host})
     refuse_claimed(observation)
-    refuse_ambiguous(observation)
-    etcd, api = observation.views[host].member.config, observation.views[host].api
-    values: Values = {"member": etcd.member_path if etcd else "", "api_port": str(api.port) if api.is_installed else ""}
+    refuse_ambiguous_etcd(observation)
+    etcd, api = observation.facts_by_host[host].member.config, observation.facts_by_host[host].api
+    values: ScriptValues = {
+        "member": etcd.member_path if etcd else "",
+        "api_port": str(api.port) if api.is_installed else "",
+    }
     return values, api
 
 
@@ -181,11 +202,11 @@ async def _start_attempt(remote: Remote) -> str:
 
     Raises LockedError or OrchestratorError.
     """
-    attempt = new_attempt(1)
-    result = await remote.settle(RUN, attempt, _SETTLE_S)
+    attempt = new_attempt_name(1)
+    result = await remote.settle(REHEARSAL_RUN, attempt, _SETTLE_S)
     if result.fenced_by:
-        attempt = new_attempt(number(result.fenced_by) + 1)
-        result = await remote.settle(RUN, attempt, _SETTLE_S)
+        attempt = new_attempt_name(attempt_number(result.fenced_by) + 1)
+        result = await remote.settle(REHEARSAL_RUN, attempt, _SETTLE_S)
     if result.busy_with:
         raise LockedError(f"{remote.name} is busy with {result.busy_with}: wait until that has ended", suggest_retry())
     if not result.ok:

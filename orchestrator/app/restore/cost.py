@@ -12,30 +12,30 @@ from pathlib import Path
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
-from orchestrator.app.session.local_snapshot import reading
+from orchestrator.app.session.local_snapshot import reading_progress
 from orchestrator.core.cost.comparison import (
-    Comparison,
+    KeyComparison,
     count_objects,
-    last_write,
-    lost_s,
-    per_resource,
-    returning_volumes,
-    unseen,
+    deleted_volumes,
+    explain_no_comparison,
+    last_database_write,
+    lost_history_s,
+    merge_namespaces,
 )
-from orchestrator.core.cost.live_keys import member_to_ask
+from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.keyspace import Keyspace
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.kubernetes.nodes import NodesReader
 
 
 @dataclass(frozen=True, slots=True)
-class Costing:
+class DetailedCost:
     """The cost of a restore, as a summary and in detail.
 
     Attributes:
@@ -48,7 +48,7 @@ class Costing:
 
 
 @dataclass(frozen=True, slots=True)
-class ReadSnapshot:
+class SnapshotScan:
     """Everything that was collected in one pass over a snapshot file."""
 
     facts: SnapshotFacts
@@ -58,53 +58,53 @@ class ReadSnapshot:
     nodes: NodeAddresses
 
 
-def read_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> ReadSnapshot:
+def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
     """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
     reader, index, nodes = ContentsReader(), KeyIndex(), NodesReader()
-    with reading(path, cluster.reporter) as progress:
+    with reading_progress(path, cluster.reporter) as progress:
         snapshot = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
     contents = reader.result()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes.nodes}
     managed_by = tuple(sorted({node.managed_by for node in nodes.nodes if node.managed_by}))
-    facts = snapshot.facts.model_copy(update=contents.origin | {"managed_by": managed_by})
-    return ReadSnapshot(facts, contents, index, snapshot.keys, addresses)
+    facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
+    return SnapshotScan(facts, contents, index, snapshot.keys, addresses)
 
 
-async def find_cost(
-    cluster: Cluster, scan: ReadSnapshot, facts_by_host: Mapping[str, HostFacts], *, every_name: bool = False
-) -> Costing:
+async def compute_cost(
+    cluster: Cluster, scan: SnapshotScan, facts_by_host: Mapping[str, HostFacts], *, every_name: bool = False
+) -> DetailedCost:
     """Compute the cost of restoring a snapshot.
 
     This never fails: if there is no live data to compare with, the returned cost gives the reason. With ``every_name``,
     the rows name every affected object.
     """
-    contents, member = scan.contents, member_to_ask(facts_by_host)
+    contents, member = scan.contents, newest_serving_member(facts_by_host)
     now_s = cluster.clock.time()
     # A cluster that is down has accepted no writes since its last one, so the lost period ends there.
-    end_s = now_s if member else last_write(facts_by_host)[0] or now_s
+    end_s = now_s if member else last_database_write(facts_by_host)[0] or now_s
     cost = Cost(
         snapshot_clock_utc=contents.newest_renewal_utc,
-        lost_s=lost_s(contents, end_s),
+        lost_s=lost_history_s(contents, end_s),
         prefix=contents.prefix,
         counts=count_objects(contents, None),
     )
     if member is None:
-        return Costing(cost.model_copy(update={"reason": unseen(facts_by_host)}))
-    comparison = Comparison(scan.index, contents.prefix, scan.facts.revision, every_name=every_name)
+        return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
+    comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name)
     try:
         revision, key_count = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
-    except AnswerError as error:
+    except ResponseError as error:
         reason = f"cannot read the live keys of {member.host}: {error}"
-        return Costing(cost.model_copy(update={"reason": reason}))
+        return DetailedCost(cost.model_copy(update={"reason": reason}))
     one_history, rows = comparison.result(revision)
     comparison_fields = {
         "compared_with": member.host,
         "live_revision": revision,
         "live_keys": key_count,
         "one_history": one_history,
-        "resources": per_resource(rows),
+        "resources": merge_namespaces(rows),
         "counts": count_objects(contents, rows),
-        "returning_volumes": returning_volumes(rows, contents),
+        "returning_volumes": deleted_volumes(rows, contents),
     }
-    return Costing(cost.model_copy(update=comparison_fields), rows)
+    return DetailedCost(cost.model_copy(update=comparison_fields), rows)

@@ -10,30 +10,30 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.checks.diagnosis import Diagnosis
 
 if TYPE_CHECKING:
-    from orchestrator.app.session.local_snapshot import Located
+    from orchestrator.app.session.local_snapshot import ReadableSnapshot
 
 
 async def diagnose_cluster(
     cluster: Cluster,
-    snapshot: Located | None,
+    snapshot: ReadableSnapshot | None,
     overrides: frozenset[str],
     take_over: str,
     identity: Path | None,
     *,
     compare_data: bool,
-) -> tuple[checking.Checked, Diagnosis]:
+) -> tuple[checking.PreflightResult, Diagnosis]:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding, not an error."""
     facts, metadata, nodes, plan_options = None, b"", None, []
     if snapshot:  # without a snapshot, `check` starts faster by not importing the planner
-        from orchestrator.app.restore.cost import read_snapshot
-        from orchestrator.app.restore.planning import check_options
+        from orchestrator.app.restore.cost import scan_snapshot
+        from orchestrator.app.restore.planning import selection_options
 
-        scan = read_snapshot(cluster, snapshot.path, overrides)
-        facts, metadata, nodes = scan.facts, snapshot.facts, scan.nodes
-        plan_options = check_options(cluster.inventory, snapshot.address, sorted(overrides), take_over)
+        scan = scan_snapshot(cluster, snapshot.path, overrides)
+        facts, metadata, nodes = scan.facts, snapshot.metadata, scan.nodes
+        plan_options = selection_options(cluster.inventory, snapshot.address, sorted(overrides), take_over)
         plan_options += ["--identity", str(identity)] if identity else []
-    method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
-    preflight = await checking.check(
-        cluster, facts, overrides, method, kept_facts=metadata, nodes=nodes, all_must_answer=False
+    method = checking.restore_method(checking.resolve_strategy(cluster, ""), None, take_over)
+    preflight = await checking.run_preflight(
+        cluster, facts, overrides, method, backup_metadata=metadata, nodes=nodes, all_must_answer=False
     )
-    return await checking.diagnosed(cluster, preflight, plan_options, compare_data=compare_data)
+    return await checking.examine_and_diagnose(cluster, preflight, plan_options, compare_data=compare_data)

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from orchestrator.app.restore.planning import tool_file
-from orchestrator.app.restore.relay_links import find_relay
+from orchestrator.app.restore.planning import describe_tool
+from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_run
-from orchestrator.app.session.plan_header import brief, plan_with_header
-from orchestrator.core.checks.member import carriers, check_join, room_to_join
+from orchestrator.app.session.ids import laptop_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.core.checks.join import check_join, check_join_disk_space, healthy_peers
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.finding import Finding, overridden
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.plans.join import Join
+from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
@@ -31,31 +31,37 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
 
     ``etcd`` is a binary to upload. Raises OrchestratorError if a check blocks or the host is unreachable.
     """
-    tool = tool_file(etcd) if etcd else None
+    tool = describe_tool(etcd) if etcd else None
     cluster = await _restrict_to_participants(cluster, host)
     masters = [master.name for master in cluster.inventory.masters]
-    preflight = await checking.check(cluster, None, overrides | _RESTORE_ONLY_CHECKS, checking.without_tool(cluster))
-    refusals.refuse_claimed(preflight.seen)
-    facts_by_host = {name: preflight.seen.views[name] for name in masters}
+    preflight = await checking.run_preflight(
+        cluster, None, overrides | _RESTORE_ONLY_CHECKS, checking.method_without_tool(cluster)
+    )
+    refusals.refuse_claimed(preflight.observation)
+    facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
     aided = cluster.distro.aided
-    join_findings = tuple(overridden(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided))
-    join_findings += tuple(room_to_join(cluster.inventory.host(host), facts_by_host, aided=aided))
+    join_findings = tuple(
+        apply_overrides(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided)
+    )
+    join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     findings = join_findings + _relevant_findings(preflight.findings, masters)
     refusals.refuse_blocked(findings)
-    run = new_run(cluster.clock)
-    phases = Join(cluster.inventory, facts_by_host, cluster.distro, run, laptop(), host, tool).phases()
+    run = new_run_id(cluster.clock)
+    phases = JoinPlanner(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name(), host, tool).phases()
     copy_bytes = max(
         facts.volume.database_bytes or facts.volume.data_bytes for name, facts in facts_by_host.items() if name != host
     )
-    return plan_with_header(
+    return assemble_plan(
         cluster,
         "join",
         run,
         facts_by_host,
         phases,
-        brief(RESTART_S + copy_bytes // COPY_BYTES_PER_S, 0 if aided else facts_by_host[host].volume.database_bytes),
+        no_outage_estimate(
+            RESTART_S + copy_bytes // COPY_BYTES_PER_S, 0 if aided else facts_by_host[host].volume.database_bytes
+        ),
         tool=tool,
-        relay=await find_relay(cluster, facts_by_host),
+        relay=await discover_relay_links(cluster, facts_by_host),
         overrides=tuple(sorted(overrides)),
         findings=findings,
         lost=(f"the data of the member on {host}, if it has any: it gets the others' data",),
@@ -70,9 +76,9 @@ async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:
     masters = [master.name for master in cluster.inventory.masters]
     cluster.inventory.master(host)
     observation = await cluster.observe(masters, all_must_answer=False)
-    quorum_masters = carriers(observation.views, host)
-    if quorum_masters and host in observation.views:
-        _require_etcd_config(cluster, observation.views[host], quorum_masters)
+    quorum_masters = healthy_peers(observation.facts_by_host, host)
+    if quorum_masters and host in observation.facts_by_host:
+        _require_etcd_config(cluster, observation.facts_by_host[host], quorum_masters)
     return (
         cluster.leave_out([name for name in masters if name not in (host, *quorum_masters)])
         if quorum_masters
@@ -83,11 +89,11 @@ async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:
 def _require_etcd_config(cluster: Cluster, facts: HostFacts, others: tuple[str, ...]) -> None:
     """Raise RefusedError if the host has no etcd configuration, which the distribution's installer must create."""
     if facts.member.config is None and not facts.pods:
-        remedy = cluster.distro.new_master.format(new=facts.host, other=others[0])
+        remedy = cluster.distro.new_master_instructions.format(new=facts.host, other=others[0])
         raise RefusedError(f"{facts.host} has no configuration of etcd: {remedy}")
 
 
-async def tell_result(cluster: Cluster, plan: Plan, host: str) -> None:
+async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:
     """Show the result that the vendor's agent reported for the join, as a supplement to our own proof."""
     if not cluster.distro.aided:
         return

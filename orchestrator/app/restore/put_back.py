@@ -8,30 +8,30 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from orchestrator.adapters.stores.archive import write_files
+from orchestrator.adapters.stores.archive import write_host_archive
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_run
-from orchestrator.app.session.plan_header import brief, plan_with_header
+from orchestrator.app.session.ids import laptop_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.sources.archives import Archive, open_archive
-from orchestrator.core.backups.catalog import FileFacts
+from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.backups.host_changes import (
     FileState,
-    HostState,
-    changed,
-    compare,
-    foreign_file,
-    in_the_way,
-    parse_state,
+    HostPaths,
+    compare_with_host,
+    find_directory_conflict,
+    find_foreign_file,
+    parse_host_paths,
+    paths_to_write,
 )
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.plans.put_back import Change, PutBack, UndoPutBack
-from orchestrator.core.plans.services import units_of
-from orchestrator.core.plans.steps import look
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
+from orchestrator.core.plans.services import managed_units
+from orchestrator.core.plans.steps import query_script
 from orchestrator.errors import RefusedError, suggest_command
 
 _RUNNING_STATES = ("active", "activating", "reloading")
@@ -49,7 +49,7 @@ class PutBackPlan:
 
     plan: Plan | None
     states: Mapping[str, Mapping[str, FileState]]
-    without: tuple[str, ...] = ()
+    not_in_archive: tuple[str, ...] = ()
 
 
 async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) -> PutBackPlan:
@@ -61,74 +61,74 @@ async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) ->
     archive = await open_archive(address, cluster)
     if archive.about.cluster != cluster.inventory.cluster:
         raise RefusedError(f"{address} is of cluster {archive.about.cluster}, not of {cluster.inventory.cluster}")
-    cluster.refuse_silent_masters()
-    names = [host.name for host in cluster.inventory.stopped]
+    cluster.require_masters_connected()
+    names = [host.name for host in cluster.inventory.hosts_to_stop]
     observation = await cluster.observe(names)
     refusals.refuse_claimed(observation)
-    states, changes = await _compare_hosts(cluster, archive, observation.views)
+    states, changes = await _compare_hosts(cluster, archive, observation.facts_by_host)
     not_in_archive = tuple(name for name in names if name not in archive.files)
     if not changes:
         return PutBackPlan(None, states, not_in_archive)
-    run, upload_bytes = new_run(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
-    phases = PutBack(cluster.inventory, changes, run, laptop()).phases()
-    estimate = brief(10).model_copy(update={"upload_bytes": upload_bytes})
+    run, upload_bytes = new_run_id(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
+    phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
+    estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
     paths = {"snapshot_path": archive.address, "inventory_path": str(inventory_path)}
-    plan = plan_with_header(cluster, "put-back", run, observation.views, phases, estimate)
+    plan = assemble_plan(cluster, "put-back", run, observation.facts_by_host, phases, estimate)
     return PutBackPlan(plan.model_copy(update=paths), states, not_in_archive)
 
 
 async def _compare_hosts(
     cluster: Cluster, archive: Archive, facts_by_host: Mapping[str, HostFacts]
-) -> tuple[dict[str, dict[str, FileState]], dict[str, Change]]:
+) -> tuple[dict[str, dict[str, FileState]], dict[str, HostFileSet]]:
     """Compare the hosts with the archive. Return the state of each path, and the change for each host that needs one.
 
     Raises RefusedError.
     """
-    hosts = [host for host in cluster.inventory.stopped if host.name in archive.files]
+    hosts = [host for host in cluster.inventory.hosts_to_stop if host.name in archive.files]
     host_states = await asyncio.gather(*(_read_host_state(cluster, host, archive.files[host.name]) for host in hosts))
-    states, changes = dict[str, dict[str, FileState]](), dict[str, Change]()
+    states, changes = dict[str, dict[str, FileState]](), dict[str, HostFileSet]()
     for host, state in zip(hosts, host_states, strict=True):
         files = archive.files[host.name]
         _require_same_cluster(host, archive, state)
-        states[host.name] = compare(files, state)
-        if paths := changed(states[host.name]):
+        states[host.name] = compare_with_host(files, state)
+        if paths := paths_to_write(states[host.name]):
             _require_ready_host(cluster, host, facts_by_host[host.name], state)
             changes[host.name] = _describe_change(cluster, host, files, paths)
     return states, changes
 
 
-async def _read_host_state(cluster: Cluster, host: Host, files: tuple[HostFile, ...]) -> HostState:
+async def _read_host_state(cluster: Cluster, host: Host, files: tuple[HostFile, ...]) -> HostPaths:
     """Query the host for the current state of the archived files. Raises RefusedError."""
     users = " ".join(sorted({file.user for file in files if file.user}))
     groups = " ".join(sorted({file.group for file in files if file.group}))
-    values: Values = {"users": users, "groups": groups, "paths": tuple(file.path for file in files)}
-    output = await cluster.query(host.name, look("observe/files.sh", values))
+    values: ScriptValues = {"users": users, "groups": groups, "paths": tuple(file.path for file in files)}
+    output = await cluster.query(host.name, query_script("observe/files.sh", values))
     if output.exit_code != 0:
         reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
         raise RefusedError(f"{host.name}: cannot compare its files: {reason}", suggest_command("check"))
-    state = parse_state(output.text)
-    if path := in_the_way(files, state):
+    state = parse_host_paths(output.text)
+    if path := find_directory_conflict(files, state):
         raise RefusedError(f"{host.name}: {path} is a directory in the archive, but not on this host: move it away")
     return state
 
 
-def _require_same_cluster(host: Host, archive: Archive, state: HostState) -> None:
-    if path := foreign_file(archive.about, state):
+def _require_same_cluster(host: Host, archive: Archive, state: HostPaths) -> None:
+    if path := find_foreign_file(archive.about, state):
         raise RefusedError(
             f"{host.name} belongs to another cluster: its {path} is not in {archive.address}; if that cluster is no "
             "longer needed, move the file away"
         )
 
 
-def _require_ready_host(cluster: Cluster, host: Host, facts: HostFacts, state: HostState) -> None:
+def _require_ready_host(cluster: Cluster, host: Host, facts: HostFacts, state: HostPaths) -> None:
     """Raise RefusedError if the files would make the host start an empty cluster, or if it lacks a user or group."""
     _require_stopped(cluster, host, facts)
-    if state.lacks:
-        raise RefusedError(f"{host.name} has no {' and no '.join(state.lacks)}: install the packages first")
+    if state.missing_owners:
+        raise RefusedError(f"{host.name} has no {' and no '.join(state.missing_owners)}: install the packages first")
 
 
 def _require_stopped(cluster: Cluster, host: Host, facts: HostFacts) -> None:
-    running = [unit for unit in starters(cluster, host) if facts.machine.units.get(unit) in _RUNNING_STATES]
+    running = [unit for unit in control_plane_units(cluster, host) if facts.machine.units.get(unit) in _RUNNING_STATES]
     if running:
         raise RefusedError(
             f"{host.name}: {' and '.join(running)} could start etcd without its data; run there: "
@@ -136,19 +136,19 @@ def _require_stopped(cluster: Cluster, host: Host, facts: HostFacts) -> None:
         )
 
 
-def starters(cluster: Cluster, host: Host) -> tuple[str, ...]:
+def control_plane_units(cluster: Cluster, host: Host) -> tuple[str, ...]:
     """Return the systemd units that start the control plane on a host.
 
     The container runtime is not among them: it may keep running, because it starts nothing without these units.
     """
     runtimes = (host.units.runtime_socket, f"{host.units.runtime}.service")
-    return tuple(unit for unit in units_of(cluster.distro, host) if unit not in runtimes)
+    return tuple(unit for unit in managed_units(cluster.distro, host) if unit not in runtimes)
 
 
-def _describe_change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], paths: tuple[str, ...]) -> Change:
-    content = write_files(files)
-    archive_facts = FileFacts(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
-    return Change(archive_facts, paths, starters(cluster, host), any(file.label for file in files))
+def _describe_change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], paths: tuple[str, ...]) -> HostFileSet:
+    content = write_host_archive(files)
+    archive_facts = FileFingerprint(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+    return HostFileSet(archive_facts, paths, control_plane_units(cluster, host), any(file.label for file in files))
 
 
 async def plan_undo_put_back(
@@ -158,20 +158,24 @@ async def plan_undo_put_back(
 
     Raises RefusedError.
     """
-    units = {host.name: starters(cluster, host) for host in cluster.inventory.stopped}
-    undo = UndoPutBack(cluster.inventory, units, undone.run, run, laptop())
+    units = {host.name: control_plane_units(cluster, host) for host in cluster.inventory.hosts_to_stop}
+    undo = PutBackUndoPlanner(cluster.inventory, units, undone.run, run, laptop_name())
     if kind == "finish":
-        return plan_with_header(cluster, "finish", run, facts_by_host, undo.finish(), brief(5), undoes=undone.run)
+        return assemble_plan(
+            cluster, "finish", run, facts_by_host, undo.finish_phases(), no_outage_estimate(5), undoes=undone.run
+        )
     if kind == "unlock":
         raise RefusedError(f"run {undone.run} writes files: abort it instead", suggest_command("abort", undone.run))
-    await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in cluster.inventory.stopped))
-    for host in cluster.inventory.stopped:
+    await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in cluster.inventory.hosts_to_stop))
+    for host in cluster.inventory.hosts_to_stop:
         _require_stopped(cluster, host, facts_by_host[host.name])
-    return plan_with_header(cluster, "abort", run, facts_by_host, undo.undo(), brief(5), undoes=undone.run)
+    return assemble_plan(
+        cluster, "abort", run, facts_by_host, undo.undo_phases(), no_outage_estimate(5), undoes=undone.run
+    )
 
 
 async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
-    script = look("observe/is_finished.sh", {"state": host.paths.state, "run": run})
+    script = query_script("observe/is_finished.sh", {"state": host.paths.state, "run": run})
     if (await cluster.query(host.name, script)).exit_code == 0:
         raise RefusedError(
             f"run {run} is finished: its old files on {host.name} are deleted", suggest_command("status", run)

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import ssh_places
+from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.model.call import Script
-from orchestrator.core.transfer.relay import Relay, key_kind, parse_transfer_facts, relay_of
+from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 
 
-async def find_relay(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
+async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
     """Query each master for its transfer tools, and for the host keys that the other masters present to it.
 
     A master that does not respond will not forward files, but it does not prevent a plan.
@@ -20,14 +20,16 @@ async def find_relay(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -
     cluster.reporter.note("checking connections between masters")
     masters = cluster.inventory.masters
     keys = {host.name: cluster.public_key(host.name) for host in masters}
-    endpoints = {host.name: ssh_places(host, facts_by_host[host.name], cluster.ssh_port(host.name)) for host in masters}
+    endpoints = {
+        host.name: ssh_endpoints(host, facts_by_host[host.name], cluster.ssh_port(host.name)) for host in masters
+    }
     peer_arguments = {
         host.name: tuple(
             word
             for other in masters
             if other.name != host.name and keys[other.name]
             for address, port in endpoints[other.name]
-            for word in (other.name, address, str(port), key_kind(keys[other.name]))
+            for word in (other.name, address, str(port), keyscan_type(keys[other.name]))
         )
         for host in masters
     }
@@ -39,4 +41,4 @@ async def find_relay(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -
     transfer_facts = {
         name: parse_transfer_facts(output.text) for name, output in zip(peer_arguments, outputs, strict=True)
     }
-    return relay_of(transfer_facts, endpoints, keys)
+    return plan_relay(transfer_facts, endpoints, keys)

@@ -5,22 +5,22 @@ from __future__ import annotations
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.restore.planning import check_options, method_options
+from orchestrator.app.restore.planning import selection_options, strategy_options
 from orchestrator.app.runs.takeover import find_predecessor
-from orchestrator.app.session.checking import check, method_of
+from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
-from orchestrator.core.checks.bump import why_stale
+from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.stored_plan import parse_plan
-from orchestrator.core.plans.summary import facts_of
+from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.text import printable
 from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external
 from orchestrator.formats import FormatError, NewerFormatError
 from orchestrator.frozen import canonical_json
 
 
-async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
+async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
     """Check that a saved plan is still valid for the cluster.
 
     Raises NotConfirmedError if the plan was already used or a fact that it depends on has changed, and RefusedError if
@@ -31,19 +31,19 @@ async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
             "the saved plan is stale, make a new one: release e244001 made it, and this release cannot run its steps",
             _suggest_new_plan(plan),
         )
-    method = method_of(plan.strategy, plan.tool, plan.undoes)
+    method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
-    preflight = await check(cluster, plan.snapshot, frozenset(plan.overrides), method)
-    for name, facts in preflight.seen.views.items():
+    preflight = await run_preflight(cluster, plan.snapshot, frozenset(plan.overrides), method)
+    for name, facts in preflight.observation.facts_by_host.items():
         if plan.run in facts.markers.attempts:
             raise NotConfirmedError(
                 f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
             )
-    refuse_claimed(preflight.seen, plan.undoes)
+    refuse_claimed(preflight.observation, plan.undoes)
     refuse_blocked(preflight.findings)
-    changes = _describe_changes(cluster, plan, facts_of(cluster.inventory, preflight.seen.views))
-    if reason := why_stale(plan.bump, plan.inventory, preflight.seen.views, method):
+    changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
+    if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
         changes.append(reason)
     if changes:
         raise NotConfirmedError(
@@ -52,8 +52,8 @@ async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
 
 
 def _suggest_new_plan(plan: Plan) -> NextStep:
-    options = check_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
-    options += method_options(plan.strategy, plan.tool)
+    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
+    options += strategy_options(plan.strategy, plan.tool)
     return suggest_command("plan", *options)
 
 
@@ -95,9 +95,9 @@ def write_plan(plan: Plan, path: Path) -> None:
 
 def write_runbook(plan: Plan, path: Path) -> None:
     """Save a plan as a page of commands to type by hand, in a file that only its owner can read. Raises UsageError."""
-    from orchestrator.core.report.runbook import runbook  # loads Jinja, which nothing else of `plan` needs
+    from orchestrator.core.report.runbook import runbook_markdown  # loads Jinja, which nothing else of `plan` needs
 
-    _write_private(path, runbook(plan, read_templates(), path.name), "runbook")
+    _write_private(path, runbook_markdown(plan, read_templates(), path.name), "runbook")
 
 
 def _write_private(path: Path, text: str, description: str) -> None:

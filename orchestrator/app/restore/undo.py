@@ -13,24 +13,24 @@ from typing import Literal
 
 from orchestrator.app.restore.put_back import plan_undo_put_back
 from orchestrator.app.runs.execute import CompletedRun, run_plan
-from orchestrator.app.runs.history import LoadedRun, find_run, load_run, open_run
+from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
 from orchestrator.app.runs.leftovers import find_leftovers
-from orchestrator.app.runs.listing import look_back
+from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
-from orchestrator.app.runs.takeover import await_silence
+from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_attempt, new_run
-from orchestrator.app.session.plan_header import plan_with_header
+from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
-from orchestrator.core.hosts.completion import as_planned
+from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.finding import Finding, overridden
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan
-from orchestrator.core.plans.leave_out import fit_quorum
+from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
 from orchestrator.core.plans.undo.finish import NothingLeftError
-from orchestrator.core.plans.undo.target import Undone, lost_by_undo, seconds, with_member_paths
-from orchestrator.core.runs.past import PastRun, RunHistory, finished_with
+from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo, with_member_paths
+from orchestrator.core.runs.past import PastRun, RunHistory, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
@@ -44,21 +44,21 @@ from orchestrator.errors import (
     suggest_retry,
 )
 
-Kind = Literal["abort", "rollback", "finish", "unlock"]
+UndoKind = Literal["abort", "rollback", "finish", "unlock"]
 
-_PLANNERS: dict[Kind, Callable[[Undone], tuple[Phase, ...]]] = {
-    "abort": abort.abort,
-    "rollback": rollback.rollback,
-    "finish": finish.finish,
-    "unlock": unlock.unlock,
+_PLANNERS: dict[UndoKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
+    "abort": abort.plan_abort,
+    "rollback": rollback.plan_rollback,
+    "finish": finish.plan_finish,
+    "unlock": unlock.plan_unlock,
 }
 _REVERSIBLE, _FINISHABLE = ("restore", "put-back"), ("restore", "rollback", "abort", "join", "put-back")
-_APPLIES_TO: dict[Kind, tuple[str, ...]] = {"abort": _REVERSIBLE, "rollback": _REVERSIBLE, "finish": _FINISHABLE}
+_APPLIES_TO: dict[UndoKind, tuple[str, ...]] = {"abort": _REVERSIBLE, "rollback": _REVERSIBLE, "finish": _FINISHABLE}
 """The kinds of run that each undo applies to. `unlock` is not listed, because it applies to every kind."""
 
 
 @dataclass(frozen=True, slots=True)
-class Undoing:
+class PlannedUndo:
     """A planned undo that the operator has yet to confirm.
 
     Attributes:
@@ -68,21 +68,23 @@ class Undoing:
     """
 
     plan: Plan
-    kind: Kind
-    known: LoadedRun
-    views: Mapping[str, HostFacts]
-    others: tuple[str, ...] = ()
+    kind: UndoKind
+    target: LoadedRun
+    facts_by_host: Mapping[str, HostFacts]
+    other_runs: tuple[str, ...] = ()
 
 
-async def plan_undo(cluster: Cluster, kind: Kind, run: str | None, overrides: frozenset[str] = frozenset()) -> Undoing:
+async def plan_undo(
+    cluster: Cluster, kind: UndoKind, run: str | None, overrides: frozenset[str] = frozenset()
+) -> PlannedUndo:
     """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
     Without ``run``, the target is the run that holds the masters. If there is none, `rollback` and `finish` choose the
     newest run that they apply to.
     """
-    history = await look_back(cluster) if kind in ("rollback", "finish") else RunHistory()
+    history = await read_history(cluster) if kind in ("rollback", "finish") else RunHistory()
     runs = history.runs
-    if kind in ("abort", "unlock") or run or await open_run(cluster, None):
+    if kind in ("abort", "unlock") or run or await lookup_run(cluster, None):
         return await _plan_undo(cluster, kind, _last_undo(run, runs) if kind == "finish" else run, runs, overrides)
     candidates = [past for past in runs if past.plan.kind in _APPLIES_TO[kind] and not past.undone_by]
     _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
@@ -95,11 +97,11 @@ async def plan_undo(cluster: Cluster, kind: Kind, run: str | None, overrides: fr
                 return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
     if candidates:
         raise NothingLeftError(f"run {candidates[0].plan.run} has nothing left to delete", suggest_command("runs"))
-    cluster.refuse_silent_masters()
+    cluster.require_masters_connected()
     raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
 
 
-def _refuse_ambiguous_choice(kind: Kind, history: RunHistory, candidate: PastRun | None) -> None:
+def _refuse_ambiguous_choice(kind: UndoKind, history: RunHistory, candidate: PastRun | None) -> None:
     """Raise RefusedError if an unreadable run is newer than the one that the command would choose."""
     for run, reason in history.unreadable.items():
         if candidate is None or run > candidate.plan.run:
@@ -121,30 +123,30 @@ def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
 
 async def _plan_undo(
     cluster: Cluster,
-    kind: Kind,
+    kind: UndoKind,
     run: str | None,
     runs: Sequence[PastRun],
     overrides: frozenset[str],
     *,
     sweeps: bool = False,
-) -> Undoing:
-    loaded = await await_silence(cluster, await load_run(cluster, run))
+) -> PlannedUndo:
+    loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     undone = loaded.plan
     _require_applicable(kind, loaded)
     facts_by_host = await _observe_hosts(loaded.cluster, undone.kind)
-    loaded.cluster.inventory = as_planned(loaded.cluster.inventory, undone.inventory, facts_by_host)
+    loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     if kind != "unlock":  # two competing runs may each hold some masters, and either may be unlocked
         _refuse_other_claims(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
-    other_runs = finished_with(past, runs, sweeps=sweeps) if past and kind == "finish" else ()
-    plan = await _build_plan(kind, loaded, facts_by_host, new_run(cluster.clock), other_runs)
+    other_runs = runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind == "finish" else ()
+    plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
     if kind == "rollback" and undone.kind == "restore":
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
-        plan = _with_findings(plan, tuple(overridden(finding, overrides) for finding in findings), loaded)
-    return Undoing(plan, kind, loaded, facts_by_host, other_runs)
+        plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), loaded)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs)
 
 
-def _require_applicable(kind: Kind, loaded: LoadedRun) -> None:
+def _require_applicable(kind: UndoKind, loaded: LoadedRun) -> None:
     """Raise RefusedError if this undo does not apply to the run's kind, or if the run is already undone."""
     state, undone = loaded.state, loaded.plan
     if undone.kind not in _APPLIES_TO.get(kind, (undone.kind,)):
@@ -169,34 +171,34 @@ def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun)
     return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
 
 
-async def carry_out(undo: Undoing, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
+async def execute_undo(undo: PlannedUndo, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
     """Fence the target run, check that the plan is still valid, and execute it. Raises OrchestratorError."""
-    plan = await fenced(undo)
-    return await run_plan(undo.known.cluster, plan, answers=answers)
+    plan = await fence_and_replan(undo)
+    return await run_plan(undo.target.cluster, plan, answers=answers)
 
 
-async def fenced(undo: Undoing) -> Plan:
+async def fence_and_replan(undo: PlannedUndo) -> Plan:
     """Fence the target run, so that none of its steps can start any more, and return the plan of the undo.
 
     Raises NotConfirmedError if the run has progressed so that the confirmed plan is out of date, and OrchestratorError
     for other failures.
     """
     await _fence(undo)
-    loaded, run = undo.known, undo.known.plan.run
-    refreshed = replace(loaded, state=await find_run(loaded.cluster, run))
-    new_plan = await _build_plan(undo.kind, refreshed, undo.views, undo.plan.run, undo.others)
+    loaded, run = undo.target, undo.target.plan.run
+    refreshed = replace(loaded, state=await require_run(loaded.cluster, run))
+    new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.plan.run, undo.other_runs)
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(f"run {run} has changed since its plan was shown", suggest_command(undo.kind, run))
     return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
 async def _observe_hosts(cluster: Cluster, kind: str) -> dict[str, HostFacts]:
-    cluster.reporter.note(f"checking {pluralize(len(cluster.opened.hosts), 'host')}")
+    cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     observation = await cluster.observe()
     if kind == "put-back":  # faults in the masters' configuration are expected, because put-back writes it
-        return observation.views
-    refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.views[host.name].faults)
-    return observation.views
+        return observation.facts_by_host
+    refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
+    return observation.facts_by_host
 
 
 def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -211,7 +213,7 @@ def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFact
 
 
 async def _build_plan(
-    kind: Kind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
+    kind: UndoKind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
 ) -> Plan:
     cluster, state, plan = loaded.cluster, loaded.state, loaded.plan
     if plan.kind == "put-back":
@@ -220,30 +222,30 @@ async def _build_plan(
         return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
     _require_same_volumes(plan, facts_by_host)
     facts_by_host = with_member_paths(facts_by_host, plan)
-    undone = Undone(
+    undone = UndoTarget(
         plan=plan,
         inventory=cluster.inventory,
-        views=facts_by_host,
+        facts_by_host=facts_by_host,
         distro=cluster.distro,
         run=run,
-        laptop=laptop(),
+        laptop=laptop_name(),
         records=state.records,
-        left=await find_leftovers(cluster, plan.run, facts_by_host),
+        leftovers=await find_leftovers(cluster, plan.run, facts_by_host),
         claims=state.claims,
         holds=state.holds,
-        others={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
+        other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
     )
-    phases = fit_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
-    return plan_with_header(
+    phases = drop_waits_without_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
+    return assemble_plan(
         cluster,
         kind,
         run,
         facts_by_host,
         phases,
-        seconds(kind, undone),
+        estimate_undo(kind, undone),
         undoes=plan.run,
-        lost=lost_by_undo(kind, undone),
+        lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
         snapshot_path="" if plan.had_quorum or kind != "abort" else plan.snapshot_path,
     )
@@ -261,7 +263,7 @@ def _require_same_volumes(plan: Plan, facts_by_host: Mapping[str, HostFacts]) ->
             )
 
 
-async def _fence(undo: Undoing) -> None:
+async def _fence(undo: PlannedUndo) -> None:
     """Wait until no action of the run is executing on any reachable host, and prevent further ones from starting.
 
     Unreachable workers are ignored: the laptop that executes the run is fenced on the masters, and stops for that
@@ -269,11 +271,11 @@ async def _fence(undo: Undoing) -> None:
     """
     if undo.kind == "finish":
         return
-    cluster, run = undo.known.cluster, undo.known.plan.run
+    cluster, run = undo.target.cluster, undo.target.plan.run
     cluster.reporter.note(f"waiting until no step of run {run} is running")
-    attempt = new_attempt(undo.known.state.newest_attempt + 1)
+    attempt = new_attempt_name(undo.target.state.newest_attempt + 1)
     results = await asyncio.gather(*(remote.settle(run, attempt, SETTLE_WAIT_S) for remote in cluster.remotes.values()))
-    masters = {host.name for host in cluster.inventory.stopped}
+    masters = {host.name for host in cluster.inventory.hosts_to_stop}
     for name, result in zip(cluster.remotes, results, strict=True):
         if name not in masters or result.ok:
             continue

@@ -10,17 +10,17 @@ from dataclasses import replace
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
-from orchestrator.core.cost.live_keys import member_to_ask
+from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.evidence import Census, Evidence, MemberEvidence, holds_look, read_member
+from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, contents_query, read_member_evidence
 from orchestrator.errors import OrchestratorError
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 
 
-async def find_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
+async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
     """Collect the evidence for a proven restore. Return None for any other kind of plan.
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
@@ -43,7 +43,7 @@ async def find_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Ev
     return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
 
 
-async def count_again(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:
+async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:
     """Return the evidence with fresh object counts, without hashing the members again."""
     try:
         facts_by_host = await _observe_masters(cluster, plan)
@@ -55,7 +55,7 @@ async def count_again(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evide
 async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
     planned = replace(cluster, inventory=plan.inventory)
     observation = await planned.observe([host.name for host in plan.inventory.masters])
-    return {name: facts for name, facts in observation.views.items() if facts.member.config}
+    return {name: facts for name, facts in observation.facts_by_host.items() if facts.member.config}
 
 
 async def _query_member(
@@ -63,21 +63,21 @@ async def _query_member(
 ) -> MemberEvidence:
     restored = plan.restored
     assert facts.member.config is not None and restored is not None
-    output = await cluster.query(planned.host, holds_look(facts.member.config, restored.revision))
-    return read_member(planned, output.text, restored, plan.predicted_ids, proof)
+    output = await cluster.query(planned.host, contents_query(facts.member.config, restored.revision))
+    return read_member_evidence(planned, output.text, restored, plan.predicted_ids, proof)
 
 
 async def _with_object_counts(
     cluster: Cluster, evidence: Evidence, facts_by_host: Mapping[str, HostFacts], cost: Cost
 ) -> Evidence:
     """Add to the evidence the object counts, and the stale objects that nothing has renewed since the restore."""
-    member = member_to_ask(facts_by_host)
+    member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
         return evidence.model_copy(update={"missing": ("no member answers clients: objects not counted",)})
-    census = Census(cost.prefix, evidence.revision)
+    census = KeyCensus(cost.prefix, evidence.revision)
     try:
         await read_live_keys(cluster, member, "counting", census.add)
-    except AnswerError as error:
+    except ResponseError as error:
         return evidence.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
-    stale = census.stale(member.host, member.member.config)
-    return evidence.model_copy(update={"resources": census.resources(cost.counts), "stale": stale})
+    stale = census.stale_objects(member.host, member.member.config)
+    return evidence.model_copy(update={"resources": census.resource_counts(cost.counts), "stale": stale})

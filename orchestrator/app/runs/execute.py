@@ -15,32 +15,38 @@ from typing import TypedDict, Unpack
 
 from orchestrator import __version__
 from orchestrator.adapters.build import build_id
+from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
-from orchestrator.adapters.source import BytesSource
-from orchestrator.app.runs.evidence import find_evidence
-from orchestrator.app.runs.hooks import here
+from orchestrator.app.runs.evidence import collect_evidence
+from orchestrator.app.runs.hooks import local_hook_runner
 from orchestrator.app.runs.notify import notify
-from orchestrator.app.runs.outage import down_before
-from orchestrator.app.runs.push_sources import Sources
-from orchestrator.app.runs.reports import write_after
+from orchestrator.app.runs.outage import down_before_run
+from orchestrator.app.runs.push_sources import PushSources
+from orchestrator.app.runs.reports import write_attempt_report
 from orchestrator.app.runs.resumable import ended_before_replacement, prepare_resume
-from orchestrator.app.runs.served import api_error, ask_api_servers, ask_for_old_pods, judge_settled, old_pods_error
+from orchestrator.app.runs.served import (
+    api_error,
+    judge_with_recounts,
+    old_pods_error,
+    query_api_servers,
+    query_old_pods,
+)
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_attempt, open_journal
+from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.workers import disrupts_more
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.served import Served
-from orchestrator.core.report.run_report import End
+from orchestrator.core.report.run_report import AttemptResult
 from orchestrator.core.runs.down import Component, still_down
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.timeline import Event, all_attempts, outage
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.timeline import Event, find_outage, merge_events
 from orchestrator.core.text import join_names, parse_rate
-from orchestrator.core.timeouts import FAREWELL_S, SERVED_WAIT_S
+from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
-from orchestrator.engine.hooks import Hooks
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command, suggest_retry
 
@@ -58,10 +64,10 @@ class CompletedRun:
     """
 
     plan: Plan
-    result: Result
+    result: RunResult
     total_s: float
     evidence: Evidence | None = None
-    served: Served | None = None
+    served: ApiCheckResult | None = None
     error: OrchestratorError | None = None
     report: Path | None = None
 
@@ -70,7 +76,7 @@ class _ImmediateExitError(InterruptedRunError):
     """A second signal or a closed terminal ended the attempt without waiting for its running steps."""
 
 
-async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> CompletedRun:
+async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[AttemptOptions]) -> CompletedRun:
     """Execute one attempt of a plan, write its report, and send notifications.
 
     Raises OrchestratorError, whose suggested command continues the run.
@@ -78,22 +84,22 @@ async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> 
     try:
         completed = await _run_attempt(cluster, plan, **options)
     except _ImmediateExitError:  # exit without waiting for notifications
-        write_after(plan, cluster.clock)
+        write_attempt_report(plan, cluster.clock)
         raise
     except (OrchestratorError, asyncio.CancelledError) as error:
-        path = write_after(plan, cluster.clock)
+        path = write_attempt_report(plan, cluster.clock)
         if isinstance(error, OrchestratorError):
             error.details = str(path or "")
             await notify(cluster, path)
         raise
     message = completed.error.message if completed.error else ""
-    end = End(completed.result, completed.total_s, completed.evidence, completed.served, message)
-    path = write_after(plan, cluster.clock, end)
+    end = AttemptResult(completed.result, completed.total_s, completed.evidence, completed.served, message)
+    path = write_attempt_report(plan, cluster.clock, end)
     await notify(cluster, path)
     return replace(completed, report=path)
 
 
-class Options(TypedDict, total=False):
+class AttemptOptions(TypedDict, total=False):
     """The options of an attempt.
 
     Attributes:
@@ -125,9 +131,9 @@ async def _run_attempt(
     stored: Plan | None = None,
 ) -> CompletedRun:
     bytes_per_s = parse_rate(limit)
-    attempt_name = new_attempt(attempt)
+    attempt_name = new_attempt_name(attempt)
     journal = _start_journal(cluster, stored or plan, attempt_name)
-    sources = Sources(cluster, plan, snapshot, is_first=attempt == 1)
+    sources = PushSources(cluster, plan, snapshot, is_first_attempt=attempt == 1)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     coordinator = Coordinator(
         plan=plan,
@@ -138,20 +144,20 @@ async def _run_attempt(
         reporter=cluster.reporter,
         plan_source=BytesSource((stored or plan).text),
         open_source=sources.open,
-        ask=lambda pause: _confirm_pause(cluster, pause, answers),
-        hooks=Hooks(
+        confirm_pause=lambda pause: _confirm_pause(cluster, pause, answers),
+        hooks=HookRunner(
             plan,
             attempt_name,
             cluster.remotes,
             cluster.clock,
-            here(journal.directory, attempt_name, cluster.clock),
+            local_hook_runner(journal.directory, attempt_name, cluster.clock),
             answers,
         ),
         transfers=transfers,
         late=cluster.late,
         stop=cluster.stop,
     )
-    _count_earlier_outage(coordinator, all_attempts(read_journal(journal.directory), past))
+    _count_earlier_outage(coordinator, merge_events(read_journal(journal.directory), past))
     try:
         return await _execute_and_verify(cluster, coordinator, journal)
     finally:
@@ -163,7 +169,7 @@ async def _run_attempt(
 
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
     """Make the reported outage start when an earlier attempt stopped the first service."""
-    if earlier := outage(coordinator.plan, events):
+    if earlier := find_outage(coordinator.plan, events):
         clock_offset_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
         result.stopped_at_s, result.paused_s = earlier.began_s - clock_offset_s, earlier.paused_s
         result.up_at_s = None if earlier.ended_s is None else earlier.ended_s - clock_offset_s
@@ -171,9 +177,9 @@ def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> 
 
 def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> Transfers | None:
     """Create the master-to-master transfers, or return None if the plan has no links between masters."""
-    if plan.relay is None or cluster.carrier is None:
+    if plan.relay is None or cluster.create_distributor is None:
         return None
-    return Transfers(plan.relay, cluster.carrier(plan.relay, bytes_per_s), attempt, cluster.reporter.note)
+    return Transfers(plan.relay, cluster.create_distributor(plan.relay, bytes_per_s), attempt, cluster.reporter.note)
 
 
 def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
@@ -185,7 +191,7 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
         path.chmod(0o600)  # the file may already exist from an earlier attempt
         path.write_bytes(plan.text)
         release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
-        journal.write("attempt", attempt=attempt, laptop=laptop(), plan_sha256=plan.sha256, **release)
+        journal.write("attempt", attempt=attempt, laptop=laptop_name(), plan_sha256=plan.sha256, **release)
     except OSError as error:
         raise OrchestratorError(
             f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "
@@ -197,7 +203,7 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
 
 async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
     try:
-        result = await coordinate(cluster, coordinator)
+        result = await run_coordinator(cluster, coordinator)
     except _ImmediateExitError:
         raise
     except OrchestratorError as error:
@@ -210,9 +216,9 @@ async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journa
     return await _with_evidence(cluster, coordinator, journal)
 
 
-async def coordinate(cluster: Cluster, coordinator: Coordinator) -> Result:
+async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResult:
     """Run the coordinator, and record in its result or its error which components are still down."""
-    plan, already_down = coordinator.plan, await down_before(cluster, coordinator.plan)
+    plan, already_down = coordinator.plan, await down_before_run(cluster, coordinator.plan)
     already_down = {**already_down, **dict.fromkeys(cluster.late, (Component.UNKNOWN,))}
     try:
         try:
@@ -244,14 +250,14 @@ async def _with_evidence(
     # The error already names the failed workers. Leave them out, so that their Nodes do not hide other problems.
     unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
-    responses = await ask_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
+    responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
     # Count etcd's objects after querying the API servers, so that the count includes what was written meanwhile.
     evidence, (old_pods, unresponsive) = await asyncio.gather(
-        find_evidence(cluster, plan, proof), ask_for_old_pods(cluster, plan)
+        collect_evidence(cluster, plan, proof), query_old_pods(cluster, plan)
     )
     served = None
     if responses:
-        served, evidence = await judge_settled(cluster, verified_plan, responses, proof, evidence)
+        served, evidence = await judge_with_recounts(cluster, verified_plan, responses, proof, evidence)
     if served and unresponsive:
         reason = f"pods with old watches on {join_names(unresponsive)}: no answer"
         served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
@@ -260,7 +266,9 @@ async def _with_evidence(
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])
     coordinator.result.old_pods = old_pods
     error = error or api_error(served) or old_pods_error(old_pods)
-    return CompletedRun(plan, coordinator.result, cluster.clock.monotonic() - cluster.began_s, evidence, served, error)
+    return CompletedRun(
+        plan, coordinator.result, cluster.clock.monotonic() - cluster.started_s, evidence, served, error
+    )
 
 
 def _end_journal(journal: FileJournal, **fields: object) -> None:
@@ -274,7 +282,7 @@ async def _stop_heartbeats(cluster: Cluster, plan: Plan, attempt: str) -> None:
     command = cluster.command(Script(file="claim/end_heartbeat.sh"))
     masters = [name for name in plan.masters if name not in cluster.late]
     with contextlib.suppress(asyncio.CancelledError, TimeoutError):
-        async with asyncio.timeout(FAREWELL_S):
+        async with asyncio.timeout(END_HEARTBEAT_S):
             await asyncio.gather(
                 *(cluster.remotes[name].run_action("attempt.end", attempt, command) for name in masters),
                 return_exceptions=True,
@@ -308,7 +316,7 @@ async def resume(
     state = loaded.state
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
-        return CompletedRun(loaded.plan, Result(), cluster.clock.monotonic() - cluster.began_s)
+        return CompletedRun(loaded.plan, RunResult(), cluster.clock.monotonic() - cluster.started_s)
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
         await confirm(plan)
     return await run_plan(

@@ -1,6 +1,7 @@
 """Read the state and the plan of a run from its hosts, for `status`, `resume` and the undo commands.
 
-This changes nothing on the hosts. If the masters have different plans, `core/plans/agreed.py` decides which one counts.
+This changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which one
+counts.
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import run_folder
+from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_blocked
-from orchestrator.core.checks import left_out
+from orchestrator.core.checks import check_left_out_masters
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.hosts.parse_host import parse_claim
@@ -24,23 +25,23 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.stored_plan import parse_plan
-from orchestrator.core.plans.agreed import (
+from orchestrator.core.plans.reconcile import (
     agreed_plan,
-    credible,
+    credible_records,
     foreign_policy,
-    heard,
-    likely_plan,
+    median_live_claim,
+    most_reported_plan,
     open_runs,
 )
 from orchestrator.core.runs.late import allows_late_now, with_late_advice
-from orchestrator.core.runs.markers import number, parse_acts, parse_attempts, parse_hold, parse_run
-from orchestrator.core.runs.timeline import Event, in_time, marker_events
+from orchestrator.core.runs.markers import attempt_number, parse_action_records, parse_attempts, parse_hold, parse_run
+from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import join_names, printable
 from orchestrator.engine.host_file import read_bytes
-from orchestrator.engine.observe import refuse_silent
+from orchestrator.engine.observe import raise_if_unreachable
 from orchestrator.errors import HaltedError, LockedError, UnreachableError, UsageError, suggest_command
 from orchestrator.formats import FormatError
-from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, model_weight
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_model_memory
 from orchestrator.ports import HostReadError
 
 _MAX_PLAN_BYTES = 32 << 20
@@ -57,7 +58,7 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
     """
     plans: dict[str, Plan | None] = dict.fromkeys(sha256s.values())
     errors: list[HaltedError] = []
-    holder_counts, max_weight = Counter(sha256s.values()), WEIGHT_MAX
+    holder_counts, max_weight = Counter(sha256s.values()), MAX_PARSE_MEMORY_BYTES
     connected_count = sum(host.name in cluster.remotes for host in cluster.inventory.masters)
     for name, sha256 in sorted(sha256s.items(), key=lambda entry: -holder_counts[entry[1]]):
         if plans[sha256]:
@@ -68,9 +69,9 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
             if hashlib.sha256(text).hexdigest() != sha256:
                 continue
             if 2 * holder_counts[sha256] >= connected_count:
-                max_weight = max(max_weight, 2 * model_weight(text))
-            elif model_weight(text) > max_weight:
-                errors.append(HaltedError(f"{name}: cannot read {path}: {TOO_HEAVY}"))
+                max_weight = max(max_weight, 2 * estimate_model_memory(text))
+            elif estimate_model_memory(text) > max_weight:
+                errors.append(HaltedError(f"{name}: cannot read {path}: {MEMORY_LIMIT_MESSAGE}"))
                 continue
             plans[sha256] = _parse_run_plan(text, run)
         except HostReadError:
@@ -116,7 +117,7 @@ class RunState:
     claims: dict[str, Claim]
     records: dict[str, tuple[ActionRecord, ...]]
     attempts: dict[str, str]
-    plan_hosts: dict[str, str] = field(default_factory=dict)
+    plan_hashes: dict[str, str] = field(default_factory=dict)
     holds: dict[str, str] = field(default_factory=dict)
     undone_by: str = ""
     events: tuple[Event, ...] = ()
@@ -124,7 +125,7 @@ class RunState:
     @property
     def newest_attempt(self) -> int:
         """The number of the newest attempt."""
-        return number(self.newest_name)
+        return attempt_number(self.newest_name)
 
     @property
     def newest_name(self) -> str:
@@ -133,17 +134,17 @@ class RunState:
         A faulty master may report the maximum attempt number, which would block all later attempts. Numbers far above
         the median are therefore ignored. Such a master then rejects the next attempt, and the error names it.
         """
-        names = sorted(self.attempts.values(), key=number)
-        max_number = number(names[(len(names) - 1) // 2]) + _MAX_ATTEMPT_LEAD if names else 0
-        return max((name for name in names if number(name) <= max_number), key=number, default="")
+        names = sorted(self.attempts.values(), key=attempt_number)
+        max_number = attempt_number(names[(len(names) - 1) // 2]) + _MAX_ATTEMPT_LEAD if names else 0
+        return max((name for name in names if attempt_number(name) <= max_number), key=attempt_number, default="")
 
-    async def plans(self, cluster: Cluster) -> dict[str, Plan | None]:
+    async def read_plans(self, cluster: Cluster) -> dict[str, Plan | None]:
         """Read each master's plan, with None for an unreadable one. Raises HaltedError if no master has a plan."""
-        return await read_plans(cluster, self.run, self.plan_hosts)
+        return await read_plans(cluster, self.run, self.plan_hashes)
 
-    async def plan(self, cluster: Cluster) -> Plan:
+    async def read_likely_plan(self, cluster: Cluster) -> Plan:
         """Read the plan to display, choosing the most likely one if the masters disagree. Raises HaltedError."""
-        plan = likely_plan(await self.plans(cluster))
+        plan = most_reported_plan(await self.read_plans(cluster))
         assert plan is not None
         return plan
 
@@ -171,28 +172,30 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     Raises OrchestratorError if the masters have different plans, if a required master is unreachable, or if a master
     that is to be left out is not really lost.
     """
-    state = await find_run(cluster, run)
-    plans = await state.plans(cluster)
+    state = await require_run(cluster, run)
+    plans = await state.read_plans(cluster)
     already_left_out = {host.name for plan in plans.values() if plan for host in plan.inventory.left_out}
     plan = agreed_plan(plans, [host.name for host in cluster.inventory.left_out])
-    is_ours = not known_plans(plan).isdisjoint(state.plan_hosts.values())
+    is_ours = not executed_plan_hashes(plan).isdisjoint(state.plan_hashes.values())
     if not is_ours:
         refuse_foreign(cluster, plan)
-    await refuse_not_lost(cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out])
-    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip(plan.inventory.skipped)
-    state = replace(state, records=credible(plan, state.records))
+    await require_masters_lost(
+        cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out]
+    )
+    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip_workers(plan.inventory.skipped)
+    state = replace(state, records=credible_records(plan, state.records))
     try:
-        cluster.refuse_silent_masters()
+        cluster.require_masters_connected()
     except UnreachableError as error:
-        unreachable = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
+        unreachable = {host.name for host in cluster.inventory.hosts_to_stop} - cluster.remotes.keys()
         late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
         raise with_late_advice(error, plan, late, is_resumed=resumes) from None
     return LoadedRun(cluster, state, plan, is_ours)
 
 
-def known_plans(plan: Plan) -> set[str]:
+def executed_plan_hashes(plan: Plan) -> set[str]:
     """Return the sha256 of every plan of this run that the laptop has executed, according to its journal."""
-    events = read_journal(run_folder(plan.inventory.cluster, plan.run))
+    events = read_journal(local_run_directory(plan.inventory.cluster, plan.run))
     return {str(event.get("plan_sha256")) for event in events if event["kind"] == "attempt"}
 
 
@@ -205,27 +208,27 @@ def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
         )
 
 
-async def refuse_not_lost(cluster: Cluster, names: Collection[str]) -> None:
+async def require_masters_lost(cluster: Cluster, names: Collection[str]) -> None:
     """Raise RefusedError if one of these masters is reachable and has etcd data, since the run could continue there."""
     observation = await cluster.observe(names)
-    refuse_blocked(tuple(left_out(cluster.inventory, observation.views)))
+    refuse_blocked(tuple(check_left_out_masters(cluster.inventory, observation.facts_by_host)))
 
 
-async def find_run(cluster: Cluster, run: str | None) -> RunState:
+async def require_run(cluster: Cluster, run: str | None) -> RunState:
     """Return the state of ``run``, or of the run that holds the masters if ``run`` is None.
 
     Raises UsageError if the reachable masters know no such run, and LockedError if two runs hold masters.
     """
-    state = await open_run(cluster, run)
+    state = await lookup_run(cluster, run)
     if state is None:
-        cluster.refuse_silent_masters()
+        cluster.require_masters_connected()
         raise UsageError(f"no {'run ' + run if run else 'open run'} on any host", suggest_command("runs"))
     return state
 
 
-async def open_run(cluster: Cluster, run: str | None) -> RunState | None:
+async def lookup_run(cluster: Cluster, run: str | None) -> RunState | None:
     """Return the state of a run as ``require_run`` does, but return None if the reachable masters know no such run."""
-    facts = await ask_hosts(cluster, run or "")
+    facts = await query_run_facts(cluster, run or "")
     masters = {host.name: facts[host.name] for host in cluster.inventory.masters if host.name in facts}
     run_by_master = {name: parse_run(fact["run"]) for name, fact in masters.items() if "run" in fact}
     if run:
@@ -237,23 +240,23 @@ async def open_run(cluster: Cluster, run: str | None) -> RunState | None:
     if len(runs) > 1:
         raise LockedError(f"two runs hold masters: {' and '.join(runs)}", suggest_command("status", runs[-1]))
     if runs and not run:
-        facts = await ask_hosts(cluster, runs[0])  # workers have no claim, so query them by the run's id
-    return state_of(runs[0], facts, cluster) if runs else None
+        facts = await query_run_facts(cluster, runs[0])  # workers have no claim, so query them by the run's id
+    return build_run_state(runs[0], facts, cluster) if runs else None
 
 
-async def past_runs(cluster: Cluster) -> list[str]:
+async def list_run_ids(cluster: Cluster) -> list[str]:
     """Return the ids of all runs that have a directory on a master, newest first. Ids sort by planning time."""
-    facts = await ask_hosts(cluster, "", cluster.inventory.masters)
+    facts = await query_run_facts(cluster, "", cluster.inventory.masters)
     return sorted({run for fact in facts.values() for run in parse_attempts(fact.get("attempts", ""))})[::-1]
 
 
 async def newest_run(cluster: Cluster) -> RunState:
     """Return the open run, or else the most recent one. Raises UsageError if the masters know no run."""
-    state = await open_run(cluster, None)
-    return state or await find_run(cluster, next(iter(await past_runs(cluster)), None))
+    state = await lookup_run(cluster, None)
+    return state or await require_run(cluster, next(iter(await list_run_ids(cluster)), None))
 
 
-async def ask_hosts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
+async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
     """Query the given hosts, or all connected hosts, for their raw facts about a run.
 
     If ``run`` is empty, each host reports the run that holds it. Raises UnreachableError or LoginError if no master
@@ -269,8 +272,8 @@ async def ask_hosts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> d
     output_by_host = {host.name: output for host, output in zip(connected, outputs, strict=True)}
     masters = {host.name for host in cluster.inventory.masters}
     if not any(name in masters and not output.failure for name, output in output_by_host.items()):
-        all_outputs = cluster.opened.failures | output_by_host
-        refuse_silent({name: all_outputs[name] for name in masters if name in all_outputs})
+        all_outputs = cluster.connections.failures | output_by_host
+        raise_if_unreachable({name: all_outputs[name] for name in masters if name in all_outputs})
     return {name: parse_facts(output.text) for name, output in output_by_host.items() if not output.failure}
 
 
@@ -280,7 +283,7 @@ FACTS = {
 }
 
 
-def state_of(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:
+def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:
     """Build the state of a run from the hosts' raw facts.
 
     Action records are accepted from any host, and holds from the hosts that a restore stops. Everything else is
@@ -288,7 +291,7 @@ def state_of(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> Ru
     """
     inventory = cluster.inventory
     master_facts = {host.name: facts[host.name] for host in inventory.masters if host.name in facts}
-    stopped = [host.name for host in inventory.stopped]
+    stopped = [host.name for host in inventory.hosts_to_stop]
     attempts = {name: parse_attempts(fact.get("attempts", "")) for name, fact in master_facts.items()}
     claims = {
         name: parse_claim(fact["claim"], fact.get("silent_s", ""))
@@ -296,13 +299,13 @@ def state_of(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> Ru
         if "claim" in fact
     }
     undone = {name: parse_run(fact["undone"]) for name, fact in master_facts.items() if "undone" in fact}
-    records = {name: parse_acts(fact.get("acts", "")) for name, fact in facts.items()}
+    records = {name: parse_action_records(fact.get("acts", "")) for name, fact in facts.items()}
     return RunState(
         run=run,
         claims={name: claim for name, claim in claims.items() if claim.run == run},
         records=records,
         attempts={name: by_run[run] for name, by_run in attempts.items() if run in by_run},
-        plan_hosts={
+        plan_hashes={
             name: fact["plan_sha256"].split()[0]
             for name, fact in master_facts.items()
             if fact.get("plan_sha256", "").strip()
@@ -324,12 +327,12 @@ def _step_events(
         clock_offset_s = now_s - int(host_time) if host_time.isdecimal() and len(host_time) < 12 else 0
         is_credible = abs(clock_offset_s) < 365 * 86400
         events += marker_events(name, fact.get("times", ""), records[name], clock_offset_s if is_credible else 0)
-    return in_time(events)
+    return sort_events(events)
 
 
-def refuse_held(state: RunState) -> None:
+def refuse_live_holder(state: RunState) -> None:
     """Raise LockedError if the run's holder has a fresh heartbeat."""
-    claim = heard(state.claims.values())
+    claim = median_live_claim(state.claims.values())
     if not claim:
         return
     host = next(host for host, host_claim in state.claims.items() if host_claim is claim)

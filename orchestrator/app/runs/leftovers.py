@@ -9,25 +9,25 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
-from orchestrator.core.plans.master import Master, masters_of
-from orchestrator.core.plans.undo.target import Left
+from orchestrator.core.plans.master import Master, build_masters
+from orchestrator.core.plans.undo.target import RunLeftovers
 from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
 FACTS = {"observe/leftovers.sh": "kept made missing released"}
 
 
-async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, Left]:
+async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, RunLeftovers]:
     """Return what the run has left on each master. Raises UnreachableError."""
-    masters = masters_of(cluster.inventory, facts_by_host, run)
+    masters = build_masters(cluster.inventory, facts_by_host, run)
     results = await asyncio.gather(*(_query_leftovers(cluster, master) for master in masters))
     return {master.name: leftovers for master, leftovers in zip(masters, results, strict=True)}
 
 
-async def _query_leftovers(cluster: Cluster, master: Master) -> Left:
-    wal = (master.kept_wal, master.staged_wal) if master.kept_wal else ()
-    others = (master.tool, f"{master.folder}/etcd", master.staged, *wal)
-    paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
+async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
+    wal = (master.kept_wal_path, master.staged_wal_path) if master.kept_wal_path else ()
+    others = (master.tool_path, f"{master.run_dir}/etcd", master.staged_path, *wal)
+    paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept_path}
     values = {"state": master.state, "run": master.run, **paths, "others": others}
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
@@ -37,7 +37,7 @@ async def _query_leftovers(cluster: Cluster, master: Master) -> Left:
         )
     facts = parse_facts(output.text)
     lines = (line.partition("\t") for line in facts.get("made", "").splitlines())
-    return Left(
+    return RunLeftovers(
         kept=facts.get("kept", "").strip(),
         paths=tuple((path, to_int(kib) * 1024) for kib, _, path in lines),
         released="released" in facts,

@@ -3,54 +3,63 @@
 from __future__ import annotations
 
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.app.runs.history import RunState, ask_hosts, find_run, open_run, past_runs, state_of
+from orchestrator.app.runs.history import (
+    RunState,
+    build_run_state,
+    list_run_ids,
+    lookup_run,
+    query_run_facts,
+    require_run,
+)
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import run_folder
+from orchestrator.app.session.ids import local_run_directory
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.outlook import Outlook, outlook
+from orchestrator.core.report.run_status import StatusSummary, summarize_status
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
-from orchestrator.core.runs.past import RunHistory, Seen
-from orchestrator.core.runs.timeline import Event, all_attempts, outage
+from orchestrator.core.runs.past import ObservedRun, RunHistory
+from orchestrator.core.runs.timeline import Event, find_outage, merge_events
 from orchestrator.errors import HaltedError
 
 
-async def find_with_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
+async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
     """Return the state and the plan of ``run``, or of the run that holds the masters, or None if no run is open.
 
     There may be hundreds of workers, so they are queried only if their phase may have started. The masters cannot tell
     that exactly: they know only whether the preceding phase has started.
     """
-    state = await (find_run(cluster, run) if run else open_run(cluster, None))
+    state = await (require_run(cluster, run) if run else lookup_run(cluster, None))
     if state is None:
         return None
-    plan = await state.plan(cluster)
+    plan = await state.read_likely_plan(cluster)
     names = [phase.name for phase in plan.phases]
     if PhaseName.WORKERS in names[: next_phase(plan, state.records) + 2]:
-        await cluster.open_workers()
-        state = await find_run(cluster, state.run)
+        await cluster.connect_workers()
+        state = await require_run(cluster, state.run)
     return state, plan
 
 
-async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[Outlook, tuple[Event, ...]]:
+async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StatusSummary, tuple[Event, ...]]:
     """Return an assessment of a run's progress, and the run's events from the laptop's journal."""
-    events = tuple(read_journal(run_folder(plan.inventory.cluster, state.run)))
-    downtime = outage(plan, all_attempts(events, state.events))
+    events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
+    downtime = find_outage(plan, merge_events(events, state.events))
     down = await down_in_run(cluster, state, plan)
-    return outlook(plan, state.records, state.claims, state.undone_by, downtime, cluster.clock.time(), down), events
+    return summarize_status(
+        plan, state.records, state.claims, state.undone_by, downtime, cluster.clock.time(), down
+    ), events
 
 
-async def look_back(cluster: Cluster, most: int | None = None) -> RunHistory:
+async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory:
     """Read the history of the runs that the masters know, limited to the newest ``limit`` runs if that is given."""
     readable, unreadable = [], {}
-    for run in (await past_runs(cluster))[:most]:
-        state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.masters), cluster)
+    for run in (await list_run_ids(cluster))[:limit]:
+        state = build_run_state(run, await query_run_facts(cluster, run, cluster.inventory.masters), cluster)
         try:
-            readable.append(Seen(await state.plan(cluster), state.records, state.undone_by))
+            readable.append(ObservedRun(await state.read_likely_plan(cluster), state.records, state.undone_by))
         except HaltedError as error:
-            if state.plan_hosts:
+            if state.plan_hashes:
                 unreadable[run] = error.message
             elif past.had_plan(state.records):
                 unreadable[run] = f"the plan of run {run} is missing on every master"

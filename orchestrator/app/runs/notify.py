@@ -7,13 +7,13 @@ import json
 import os
 from pathlib import Path
 
-from orchestrator.adapters.runs.local_command import run_program
-from orchestrator.adapters.runs.notification import send
+from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.adapters.runs.notification import send_notification
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.timeouts import NOTIFY_S
 
-REPORT = "ORCHESTRATOR_REPORT"
-ADDRESS = "ORCHESTRATOR_NOTIFY"
+REPORT_ENV_VAR = "ORCHESTRATOR_REPORT"
+NOTIFY_ENV_VAR = "ORCHESTRATOR_NOTIFY"
 """The environment variable with the URLs to notify, separated by spaces.
 
 The URLs contain passwords. They cannot be in the inventory, because every host receives it as part of the plan.
@@ -29,11 +29,11 @@ async def notify(cluster: Cluster, report_page: Path | None) -> None:
     if report_page is None:
         return
     await _run_notify_command(cluster, report_page)
-    addresses = os.environ.get(ADDRESS, "").split()
+    addresses = os.environ.get(NOTIFY_ENV_VAR, "").split()
     report = json.loads(report_page.with_suffix(".json").read_bytes()) if addresses else {}
     for number, address in enumerate(addresses, 1):
-        if failure := await asyncio.to_thread(send, address, report):
-            cluster.reporter.note(f"address {number} of {ADDRESS} was not notified: {failure}")
+        if failure := await asyncio.to_thread(send_notification, address, report):
+            cluster.reporter.note(f"address {number} of {NOTIFY_ENV_VAR} was not notified: {failure}")
 
 
 async def _run_notify_command(cluster: Cluster, report_page: Path) -> None:
@@ -42,7 +42,7 @@ async def _run_notify_command(cluster: Cluster, report_page: Path) -> None:
     if not argv:
         return
     cluster.reporter.note(f"running {argv[0]}, as `policies.notify` says")
-    env = {**os.environ, REPORT: str(report_page.with_suffix(".json"))}
-    outcome = await run_program(argv, env, NOTIFY_S, report_page.with_name("notify.log"), cluster.clock)
+    env = {**os.environ, REPORT_ENV_VAR: str(report_page.with_suffix(".json"))}
+    outcome = await run_local_command(argv, env, NOTIFY_S, report_page.with_name("notify.log"), cluster.clock)
     if outcome.exit_code != 0:
         cluster.reporter.note(f"{argv[0]} failed: {outcome.detail}")

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from orchestrator.app.runs.history import RunState, ask_hosts, state_of
+from orchestrator.app.runs.history import RunState, build_run_state, query_run_facts
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.runs.down import Component, Down, still_down
+from orchestrator.core.runs.down import Component, DownComponents, still_down
 from orchestrator.core.runs.markers import parse_hold, parse_run
 from orchestrator.core.runs.status import is_released
-from orchestrator.core.timeouts import DOWN_LOOK_S
+from orchestrator.core.timeouts import DOWN_QUERY_S
 from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError
 
 FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
@@ -20,23 +20,23 @@ _MAX_CHAIN_LENGTH = 10
 """The longest chain of undone or taken-over runs to follow. It is limited because a host's plan could form a cycle."""
 
 
-async def add_what_is_down(cluster: Cluster, error: OrchestratorError) -> None:
+async def record_down_components(cluster: Cluster, error: OrchestratorError) -> None:
     """Record in an error which components are down, unless it already says so.
 
     After Ctrl-C this is skipped, so that the operator does not wait for the hosts.
     """
     # The last probe saw no claim or hold, and an unconfirmed plan has run nothing since.
-    if cluster.was_free and isinstance(error, NotConfirmedError):
+    if cluster.was_unclaimed and isinstance(error, NotConfirmedError):
         error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
         with suppress(OrchestratorError, TimeoutError):
-            async with asyncio.timeout(DOWN_LOOK_S):
+            async with asyncio.timeout(DOWN_QUERY_S):
                 error.down = await down_in_cluster(cluster)
 
 
-async def down_in_cluster(cluster: Cluster) -> Down:
+async def down_in_cluster(cluster: Cluster) -> DownComponents:
     """Return the components that are down because of any run that claims or holds a host. Raises OrchestratorError."""
-    facts = await ask_hosts(cluster, "", cluster.inventory.stopped)
+    facts = await query_run_facts(cluster, "", cluster.inventory.hosts_to_stop)
     holds = {host: parse_hold(fact["hold"]) for host, fact in facts.items() if "hold" in fact}
     runs = {parse_run(fact.get("run", "")) for fact in facts.values()} | set(holds.values())
     down: dict[str, tuple[Component, ...]] = {}
@@ -45,24 +45,24 @@ async def down_in_cluster(cluster: Cluster) -> Down:
     return dict.fromkeys(holds, (Component.UNKNOWN,)) | down
 
 
-async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> Down:
+async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> DownComponents:
     """Return the components that a run, and the runs that it has undone or taken over, have left down."""
     if plan.kind != "unlock" and is_released(plan, state.records):
         return {}
-    return still_down(plan, state.records, await down_before(cluster, plan, depth))
+    return still_down(plan, state.records, await down_before_run(cluster, plan, depth))
 
 
-async def down_before(cluster: Cluster, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> Down:
+async def down_before_run(cluster: Cluster, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> DownComponents:
     """Return the components that were already down when a run started, because of the run it undoes or takes over."""
     if not plan.undoes or plan.kind == "finish" or not depth:
         return {}
     return await _down_after(cluster, plan.undoes, depth - 1)
 
 
-async def _down_after(cluster: Cluster, run: str, depth: int) -> Down:
-    state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.stopped), cluster)
+async def _down_after(cluster: Cluster, run: str, depth: int) -> DownComponents:
+    state = build_run_state(run, await query_run_facts(cluster, run, cluster.inventory.hosts_to_stop), cluster)
     try:
-        plan = await state.plan(cluster)
+        plan = await state.read_likely_plan(cluster)
     except OrchestratorError:  # without the plan, only the holds show which hosts the run has stopped
         return {host: (Component.UNKNOWN,) for host, holder in state.holds.items() if holder == run}
     return await down_in_run(cluster, state, plan, depth)

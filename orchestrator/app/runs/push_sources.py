@@ -7,23 +7,23 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from orchestrator.adapters.source import BytesSource, FileSource, RemoteSource
-from orchestrator.adapters.stores.first_bytes import is_plain
+from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
+from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.archives import sources_of
-from orchestrator.app.sources.locations import fetch, private_spool
-from orchestrator.core.backups.locations import Local, Objects, Sftp, parse_location
+from orchestrator.app.sources.archives import archive_push_sources
+from orchestrator.app.sources.locations import fetch_snapshot, private_spool
+from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocation, SftpLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Push
-from orchestrator.core.runs.progress import resume
+from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
 from orchestrator.errors import HaltedError, UsageError, suggest_external
 from orchestrator.ports import PushSource
 
 
 @dataclass(slots=True)
-class Sources:
+class PushSources:
     """The sources of the files that one attempt uploads.
 
     Attributes:
@@ -34,7 +34,7 @@ class Sources:
     cluster: Cluster
     plan: Plan
     snapshot: Path | None
-    is_first: bool
+    is_first_attempt: bool
     _file: FileSource | None = field(default=None)
     _archive: dict[str, BytesSource] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -60,7 +60,7 @@ class Sources:
     async def _from_archive(self, push: Push) -> PushSource:
         """Return one master's files from the archive, which is read and decrypted only once for all masters."""
         async with self._lock:
-            self._archive = self._archive or await sources_of(self.plan.snapshot_path, self.cluster)
+            self._archive = self._archive or await archive_push_sources(self.plan.snapshot_path, self.cluster)
         if push.sha256 not in self._archive:
             raise UsageError(f"{self.plan.snapshot_path} has changed: it is not the archive of run {self.plan.run}")
         return self._archive[push.sha256]
@@ -76,7 +76,7 @@ class Sources:
         if push.sha256 and (other := await self._from_any_master(push)):
             return other
         state = "has changed" if remote else "is not available: the host does not answer"
-        raise HaltedError(f"{push.source_host}: {push.source_path} {state}", resume(self.plan.run))
+        raise HaltedError(f"{push.source_host}: {push.source_path} {state}", suggest_resume(self.plan.run))
 
     async def _open_tool(self) -> PushSource:
         """Return the operator's etcdutl.
@@ -86,10 +86,10 @@ class Sources:
         assert self.plan.tool is not None
         path = Path(self.plan.tool.path)
         source = _open_if_exists(path)
-        if source and (self.is_first or await source.sha256(source.size_bytes) == self.plan.tool.sha256):
+        if source and (self.is_first_attempt or await source.sha256(source.size_bytes) == self.plan.tool.sha256):
             return source
         text = f"{path}, which this run copies to the masters, is not on this laptop; put it there"
-        raise UsageError(text, resume(self.plan.run))
+        raise UsageError(text, suggest_resume(self.plan.run))
 
     async def _from_laptop(self, sha256: str) -> FileSource | None:
         """Return the local snapshot if its sha256 matches. Raises UsageError if the operator gave the wrong file."""
@@ -99,7 +99,7 @@ class Sources:
                 raise UsageError(f"the snapshot {path} does not exist", suggest_external("ls", "-l", str(path)))
             return None
         source = FileSource(path)
-        is_verified = self.is_first and self.snapshot  # the plan was made from this file a moment ago
+        is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
         if is_verified or await source.sha256(source.size_bytes) == sha256:
             return source
         if self.snapshot:
@@ -124,14 +124,16 @@ class Sources:
     async def _from_original_address(self, push: Push) -> PushSource:
         """Return the snapshot from the address in the plan, fetching it only once for all masters."""
         location = parse_location(self.plan.snapshot_path)
-        needs_unpacking = isinstance(location, Local) and not is_plain(location.path)
-        if not needs_unpacking and not isinstance(location, Sftp | Objects):
+        needs_unpacking = isinstance(location, LocalLocation) and not is_readable_in_place(location.path)
+        if not needs_unpacking and not isinstance(location, SftpLocation | ObjectStoreLocation):
             raise self._missing_snapshot_error(
                 "the run's snapshot is neither on this laptop nor intact on a master", push.sha256
             )
         async with self._lock:
             if self._file is None:
-                fetched = await fetch(location, self._stack.enter_context(private_spool()), self.cluster.reporter)
+                fetched = await fetch_snapshot(
+                    location, self._stack.enter_context(private_spool()), self.cluster.reporter
+                )
                 source = FileSource(fetched.path)
                 if await source.sha256(source.size_bytes) != push.sha256:
                     raise self._missing_snapshot_error(f"{location} is not the run's file", push.sha256)

@@ -6,56 +6,56 @@ import logging
 import os
 from pathlib import Path
 
-from orchestrator.adapters.build import this_release
+from orchestrator.adapters.build import release_label
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.adapters.stores.spool import refused
+from orchestrator.adapters.stores.spool import cannot_write_error
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.runs.history import RunState, find_run, newest_run
+from orchestrator.app.runs.history import RunState, newest_run, require_run
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, run_folder
+from orchestrator.app.session.ids import laptop_name, local_run_directory
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.rehearsal.result import Rehearsal
-from orchestrator.core.report.pages import HTML, MARKDOWN, page, rehearsal_page
+from orchestrator.core.report.pages import HTML_TEMPLATE, MARKDOWN_TEMPLATE, render_rehearsal, render_report
 from orchestrator.core.report.rehearsal import rehearsal_json
-from orchestrator.core.report.run_report import End, Report, make_report, read_report
-from orchestrator.core.runs.markers import number
+from orchestrator.core.report.run_report import AttemptResult, RunReport, make_report, read_report
+from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.status import is_released
-from orchestrator.core.runs.timeline import all_attempts
+from orchestrator.core.runs.timeline import merge_events
 from orchestrator.errors import UsageError
 from orchestrator.formats import NewerFormatError
 
-FILES = {"report.html": HTML, "report.md": MARKDOWN}
-DOCUMENT = "report.json"
+REPORT_TEMPLATES = {"report.html": HTML_TEMPLATE, "report.md": MARKDOWN_TEMPLATE}
+JSON_REPORT_FILE = "report.json"
 
 
-def write_after(plan: Plan, clock: SystemClock, end: End | None = None) -> Path | None:
+def write_attempt_report(plan: Plan, clock: SystemClock, end: AttemptResult | None = None) -> Path | None:
     """Write the report at the end of an attempt, and return the path of its HTML page.
 
     This never raises, because a failure to write the report must not affect the outcome of the run. It logs the
     failure and returns None instead.
     """
-    directory = run_folder(plan.inventory.cluster, plan.run)
+    directory = local_run_directory(plan.inventory.cluster, plan.run)
     try:
         events = tuple(read_journal(directory))
-        return write(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
+        return write_report(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
     except Exception:
         logging.getLogger(__name__).exception("cannot write the report of run %s", plan.run)
         return None
 
 
-async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
+async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunReport, Path]:
     """Regenerate the report of ``run``, or of the newest run. Return the report and the path of its HTML page.
 
     The laptop's existing report is reused if it covers the newest attempt, because only that report has the result.
     Otherwise the report is built from the journal and the hosts' records. Raises OrchestratorError.
     """
-    state = await (find_run(cluster, run) if run else newest_run(cluster))
-    plan = await state.plan(cluster)
-    directory = run_folder(plan.inventory.cluster, plan.run)
+    state = await (require_run(cluster, run) if run else newest_run(cluster))
+    plan = await state.read_likely_plan(cluster)
+    directory = local_run_directory(plan.inventory.cluster, plan.run)
     report = _read_current_report(directory, state)
     if report is None:
-        events = all_attempts(read_journal(directory), state.events)
+        events = merge_events(read_journal(directory), state.events)
         now_utc, now_s = cluster.clock.now_utc(), cluster.clock.time()
         report = make_report(
             plan,
@@ -66,43 +66,43 @@ async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
             is_running=any(claim.is_held for claim in state.claims.values()),
         )
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    return report, write(directory, report)
+    return report, write_report(directory, report)
 
 
-def _read_current_report(directory: Path, state: RunState) -> Report | None:
+def _read_current_report(directory: Path, state: RunState) -> RunReport | None:
     """Return the laptop's report if it was written at the end of the newest attempt, and so includes the proof."""
     try:
-        report = read_report((directory / DOCUMENT).read_bytes())
+        report = read_report((directory / JSON_REPORT_FILE).read_bytes())
     except NewerFormatError as error:
-        raise UsageError(f"{directory / DOCUMENT} is {error}") from error
+        raise UsageError(f"{directory / JSON_REPORT_FILE} is {error}") from error
     except (OSError, ValueError):
         return None
-    is_newest = bool(report.attempts) and number(report.attempts[-1].attempt) == state.newest_attempt
+    is_newest = bool(report.attempts) and attempt_number(report.attempts[-1].attempt) == state.newest_attempt
     return report if is_newest and report.result else None
 
 
-def write(directory: Path, report: Report) -> Path:
+def write_report(directory: Path, report: RunReport) -> Path:
     """Write a run's report in all three formats, and return the path of the HTML page. Raises OSError."""
     templates = read_templates()
-    texts = {DOCUMENT: report.model_dump_json(indent=2)}
-    texts |= {name: page(templates, template, report) for name, template in FILES.items()}
+    texts = {JSON_REPORT_FILE: report.model_dump_json(indent=2)}
+    texts |= {name: render_report(templates, template, report) for name, template in REPORT_TEMPLATES.items()}
     return _write_files(directory, texts)
 
 
-def write_rehearsal(directory: Path, address: str, rehearsal: Rehearsal) -> Path:
+def write_rehearsal_report(directory: Path, address: str, rehearsal: Rehearsal) -> Path:
     """Write a rehearsal's report in all three formats, and return the path of the HTML page. Raises UsageError."""
     templates = read_templates()
-    header = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {this_release()}"}
-    texts = {DOCUMENT: rehearsal_json(address, rehearsal).model_dump_json(indent=2)}
+    header = {"when": SystemClock().now_utc(), "who": f"{laptop_name()}, with orchestrator {release_label()}"}
+    texts = {JSON_REPORT_FILE: rehearsal_json(address, rehearsal).model_dump_json(indent=2)}
     for extension in ("html", "md"):
-        texts[f"report.{extension}"] = rehearsal_page(
+        texts[f"report.{extension}"] = render_rehearsal(
             templates, f"report/rehearsal.{extension}", address, rehearsal, header
         )
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         return _write_files(directory, texts)
     except OSError as error:
-        raise refused(directory, error) from error
+        raise cannot_write_error(directory, error) from error
 
 
 def _write_files(directory: Path, texts: dict[str, str]) -> Path:

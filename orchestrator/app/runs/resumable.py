@@ -8,22 +8,22 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from orchestrator import __version__
-from orchestrator.adapters.build import this_release
+from orchestrator.adapters.build import release_label
 from orchestrator.app.runs.history import LoadedRun, RunState, load_run
-from orchestrator.app.runs.takeover import await_silence
+from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.runs.workers import with_current_workers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.agreed import foreign_parts
 from orchestrator.core.plans.leave_out import refuse_minority
-from orchestrator.core.runs.late import late_masters, why_not_late
-from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.status import blank_masters, forgotten, is_released
-from orchestrator.core.runs.way_out import meaning_of, way_out
+from orchestrator.core.plans.reconcile import foreign_parts
+from orchestrator.core.runs.late import late_masters, late_refusal_reason
+from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.runs.status import is_released, masters_without_markers, missing_markers
+from orchestrator.core.runs.way_out import explain_way_out, way_out_command
 from orchestrator.core.text import join_names, printable
 from orchestrator.errors import HaltedError, LockedError, RefusedError, suggest_command
-from orchestrator.formats import NEWER, is_newer
+from orchestrator.formats import NEWER_RELEASE_MESSAGE, is_newer
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:
@@ -33,20 +33,20 @@ async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, 
     """
     loaded = await load_run(cluster, run, resumes=True)
     refuse_unrunnable(loaded)
-    loaded = await await_silence(cluster, loaded)
+    loaded = await wait_for_stale_heartbeat(cluster, loaded)
     state, late = loaded.state, loaded.cluster.late
     refuse_unrunnable(loaded)  # the plan may have been reloaded during the wait
     if ended_before_replacement(loaded.plan, state):
         return loaded, loaded.plan
     require_markers(loaded.plan, state, late)
-    refuse_too_few(loaded.plan, state)
-    refuse_too_early(loaded.plan, state, late)
+    require_enough_masters(loaded.plan, state)
+    require_late_allowed(loaded.plan, state, late)
     return loaded, await with_current_workers(loaded.cluster, loaded.plan)
 
 
 def ended_before_replacement(plan: Plan, state: RunState) -> bool:
     """Return whether the run is complete and some of its masters have since been replaced by new machines."""
-    blank = blank_masters(plan, state.records)
+    blank = masters_without_markers(plan, state.records)
     were_replaced = bool(blank) and state.attempts.keys().isdisjoint(blank)
     return were_replaced and is_released(plan, state.records) and not late_masters(plan, state.records)
 
@@ -55,23 +55,26 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
     """Raise OrchestratorError if the run is undone, or if this release cannot or must not run its plan."""
     plan, cluster = loaded.plan, loaded.cluster
     refuse_undone(loaded.state)
-    next_step = way_out(plan, _current_phase(plan, loaded.state))
+    next_step = way_out_command(plan, _current_phase(plan, loaded.state))
     if not plan.can_run:
         if is_released(plan, loaded.state.records):
             raise RefusedError(f"run {plan.run} is complete: there is nothing to resume", suggest_command("runs"))
         raise HaltedError(
             f"run {plan.run} was planned by release e244001, whose steps this release cannot continue; "
-            f"{meaning_of(next_step)}",
+            f"{explain_way_out(next_step)}",
             next_step,
         )
     foreign = () if loaded.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
     if foreign and is_newer(plan.tool_version, __version__):
-        raise HaltedError(f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER}", next_step)
+        raise HaltedError(
+            f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER_RELEASE_MESSAGE}", next_step
+        )
     if foreign:
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
-            f"{join_names(foreign)}; it names {printable(plan.made_by)}, and this is {this_release()}; resume from the "
-            f"laptop that started the run, or with its build and inventory; otherwise {meaning_of(next_step)}",
+            f"{join_names(foreign)}; it names {printable(plan.made_by)}, and this is {release_label()}; "
+            "resume from the "
+            f"laptop that started the run, or with its build and inventory; otherwise {explain_way_out(next_step)}",
             next_step,
         )
 
@@ -87,24 +90,24 @@ def refuse_undone(state: RunState) -> None:
 
 def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
     """Raise HaltedError if a master has lost the markers of earlier phases, so that its data is of unknown origin."""
-    if losses := forgotten(plan, state.records, late):
+    if losses := missing_markers(plan, state.records, late):
         state_directory = plan.inventory.host(next(iter(losses))).paths.state
         raise HaltedError(
             "; ".join(f"{host}: {loss}" for host, loss in losses.items())
             + f"; put its {state_directory} back and resume, or give the run up",
-            way_out(plan, _current_phase(plan, state), avoid=losses),
+            way_out_command(plan, _current_phase(plan, state), avoid=losses),
         )
 
 
-def refuse_too_few(plan: Plan, state: RunState) -> None:
+def require_enough_masters(plan: Plan, state: RunState) -> None:
     """Raise RefusedError if too few masters are left to finish this restore."""
     if plan.kind == "restore":
-        refuse_minority(plan, way_out(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
+        refuse_minority(plan, way_out_command(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
 
 
-def refuse_too_early(plan: Plan, state: RunState, late: Collection[str]) -> None:
+def require_late_allowed(plan: Plan, state: RunState, late: Collection[str]) -> None:
     """Raise RefusedError if the run cannot continue without the ``late`` masters, which are to catch up afterwards."""
-    if late and (reason := why_not_late(plan, state.records, late)):
+    if late and (reason := late_refusal_reason(plan, state.records, late)):
         raise RefusedError(
             f"run {state.run} cannot continue without {join_names(sorted(late))} for now: {reason}; "
             "resume when all masters answer; for a master that is lost for good, use --without",
@@ -113,7 +116,9 @@ def refuse_too_early(plan: Plan, state: RunState, late: Collection[str]) -> None
 
 
 def _current_phase(plan: Plan, state: RunState) -> PhaseName:
-    return plan.phases[open_phase(plan, [record for records in state.records.values() for record in records])].name
+    return plan.phases[
+        last_started_phase(plan, [record for records in state.records.values() for record in records])
+    ].name
 
 
 def _left_out_names(plan: Plan) -> tuple[str, ...]:

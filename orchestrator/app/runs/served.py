@@ -8,101 +8,120 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from orchestrator.app.runs.evidence import count_again
+from orchestrator.app.runs.evidence import recount_objects
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.api_answers import ApiAnswers, api_looks, read_api, without_watch
+from orchestrator.core.proof.api_check import (
+    ApiCheckResult,
+    judge_api_servers,
+    liveness_failures,
+    may_be_transient,
+    server_failures,
+)
+from orchestrator.core.proof.api_queries import (
+    ApiServerResponses,
+    api_server_queries,
+    read_api_responses,
+    without_watch,
+)
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.old_pods import END_OLD_PODS, OldPods, find_old_pods, looks_at_pods, read_ages
-from orchestrator.core.proof.served import Served, judge_alive, judge_served, judge_servers, may_be_transient
+from orchestrator.core.proof.old_pods import RESTART_OLD_PODS, OldPods, find_old_pods, pod_age_queries, read_ages
 from orchestrator.core.text import pluralize, truncate_list
 from orchestrator.core.timeouts import SERVED_POLL_S
 from orchestrator.errors import HaltedError, UnprovenError
 
-VERIFY = "verify"
+VERIFY_LABEL = "verify"
 """The label under which progress is shown. It is not a phase of the plan, because the run is already complete."""
 _MAX_RECOUNTS, _RECOUNT_INTERVAL_S = 6, 5.0
 """Together, the recounts last twice as long as an API server's lease."""
 
 
-async def ask_api_servers(cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float) -> tuple[ApiAnswers, ...]:
+async def query_api_servers(
+    cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float
+) -> tuple[ApiServerResponses, ...]:
     """Query all API servers, and retry for up to ``wait_s`` until their responses are as expected.
 
     The result is empty if the plan restores nothing. This never fails: a failed query yields a response with the
     reason.
     """
-    scripts = {host: script for host, script in api_looks(plan).items() if host in cluster.opened.hosts}
+    scripts = {host: script for host, script in api_server_queries(plan).items() if host in cluster.connections.hosts}
     if not scripts:
         return ()
-    cluster.reporter.phase(VERIFY, "etcd is proven; asking the API servers what they serve", tuple(scripts))
+    cluster.reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
     deadline = cluster.clock.monotonic() + wait_s
     responses = await _query_all(cluster, scripts)
-    while failures := judge_alive(plan, responses, proof):
+    while failures := liveness_failures(plan, responses, proof):
         if cluster.clock.monotonic() >= deadline or cluster.stop.requested:
             break
-        cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in failures})
+        cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in failures})
         await cluster.clock.sleep(SERVED_POLL_S)
         # If only controllers are missing, skip the watch, which waits 10 s for the kubelets.
-        if not judge_servers(plan, responses):
+        if not server_failures(plan, responses):
             newer = await _query_all(
                 cluster, {host: without_watch(script) for host, script in scripts.items()}, show_progress=False
             )
-            responses = tuple(map(ApiAnswers.with_renewals_of, newer, responses))
+            responses = tuple(map(ApiServerResponses.with_renewals_from, newer, responses))
         # This is not an `else`: a server or a Node may be reported as failed only by a query that includes the watch.
-        if judge_servers(plan, responses):
+        if server_failures(plan, responses):
             responses = await _query_all(cluster, scripts)
     return responses
 
 
-async def judge_settled(
-    cluster: Cluster, plan: Plan, responses: Sequence[ApiAnswers], proof: Proof | None, evidence: Evidence | None
-) -> tuple[Served, Evidence | None]:
+async def judge_with_recounts(
+    cluster: Cluster,
+    plan: Plan,
+    responses: Sequence[ApiServerResponses],
+    proof: Proof | None,
+    evidence: Evidence | None,
+) -> tuple[ApiCheckResult, Evidence | None]:
     """Judge the API servers' responses, and return the result with the updated evidence.
 
     The objects are counted again as long as the only failures are differences that short-lived objects can cause.
     """
-    served, scripts = judge_served(plan, responses, proof, evidence), api_looks(plan)
+    served, scripts = judge_api_servers(plan, responses, proof, evidence), api_server_queries(plan)
     for _ in range(_MAX_RECOUNTS):
         if cluster.stop.requested or not may_be_transient(plan, served, proof):
             break
-        cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in served.failures})
+        cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in served.failures})
         await cluster.clock.sleep(_RECOUNT_INTERVAL_S)
         newer = await _query_all(
             cluster, {old.host: without_watch(scripts[old.host]) for old in responses}, show_progress=False
         )
-        evidence = evidence and await count_again(cluster, plan, evidence)
-        served = judge_served(plan, tuple(map(ApiAnswers.with_renewals_of, newer, responses)), proof, evidence)
+        evidence = evidence and await recount_objects(cluster, plan, evidence)
+        served = judge_api_servers(
+            plan, tuple(map(ApiServerResponses.with_renewals_from, newer, responses)), proof, evidence
+        )
     return served, evidence
 
 
 async def _query_all(
     cluster: Cluster, scripts: Mapping[str, Script], *, show_progress: bool = True
-) -> tuple[ApiAnswers, ...]:
+) -> tuple[ApiServerResponses, ...]:
     query = _query_with_progress if show_progress else _query
     return tuple(await asyncio.gather(*(query(cluster, host, script) for host, script in scripts.items())))
 
 
-async def _query_with_progress(cluster: Cluster, host: str, script: Script) -> ApiAnswers:
-    step = f"{VERIFY}.api/{host}"
+async def _query_with_progress(cluster: Cluster, host: str, script: Script) -> ApiServerResponses:
+    step = f"{VERIFY_LABEL}.api/{host}"
     cluster.reporter.step(host, step, "acting", "count the objects, and watch until every kubelet renews its lease")
     response = await _query(cluster, host, script)
     cluster.reporter.step(host, step, "done")
     return response
 
 
-async def _query(cluster: Cluster, host: str, script: Script) -> ApiAnswers:
+async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerResponses:
     output = await cluster.query(host, script)
     if output.exit_code != 0:
         detail = output.detail or output.stderr.decode("utf-8", "replace").strip()
         if host not in cluster.remotes:  # there never was a connection, so a retry cannot help
-            return ApiAnswers(host=host, unasked=f"the probe failed: {detail}")
-        return ApiAnswers(host=host, fault=f"the probe failed: {detail}")
-    return read_api(host, output.text)
+            return ApiServerResponses(host=host, unasked=f"the probe failed: {detail}")
+        return ApiServerResponses(host=host, fault=f"the probe failed: {detail}")
+    return read_api_responses(host, output.text)
 
 
-def api_error(served: Served | None) -> UnprovenError | None:
+def api_error(served: ApiCheckResult | None) -> UnprovenError | None:
     """Return the error to raise if the API is not proven. Its suggested command investigates the first failure."""
     if served is None or not served.failures:
         return None
@@ -110,9 +129,9 @@ def api_error(served: Served | None) -> UnprovenError | None:
     return UnprovenError(f"etcd is proven, the API is not: {failures}", served.next_step)
 
 
-async def ask_for_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
+async def query_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
     """Return the pods that started before the cluster was restored, and the hosts that could not be queried."""
-    scripts = {host: script for host, script in looks_at_pods(plan).items() if host in cluster.opened.hosts}
+    scripts = {host: script for host, script in pod_age_queries(plan).items() if host in cluster.connections.hosts}
     outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
     ages = {
         host: read_ages(output.text) for host, output in zip(scripts, outputs, strict=True) if output.exit_code == 0
@@ -128,4 +147,4 @@ def old_pods_error(old_pods: OldPods) -> HaltedError | None:
     summary = (
         f"{pluralize(count, 'pod')} on {', '.join(truncate_list(tuple(old_pods)))} kept watches from before the restore"
     )
-    return HaltedError(f"{summary}: changes may be missed until the containers restart", END_OLD_PODS)
+    return HaltedError(f"{summary}: changes may be missed until the containers restart", RESTART_OLD_PODS)

@@ -11,19 +11,19 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from orchestrator.adapters.runs.journal import is_abandoned
-from orchestrator.app.runs.history import LoadedRun, RunState, find_run, load_run, refuse_held
+from orchestrator.app.runs.history import LoadedRun, RunState, load_run, refuse_live_holder, require_run
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import run_folder
+from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_claimed
-from orchestrator.core.hosts.host_facts import SILENT_S, HostFacts
+from orchestrator.core.hosts.host_facts import STALE_HEARTBEAT_S, HostFacts
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.plans.agreed import heard
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.take_over import taking_over
-from orchestrator.core.runs.past import UNDOS
-from orchestrator.core.scripts import used_by
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.reconcile import median_live_claim
+from orchestrator.core.plans.take_over import with_take_over
+from orchestrator.core.runs.past import UNDO_KINDS
+from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.text import with_advice
-from orchestrator.engine.observe import Seen
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import (
     HaltedError,
     LockedError,
@@ -33,7 +33,7 @@ from orchestrator.errors import (
     suggest_retry,
 )
 
-LOOK_EVERY_S = 10.0
+HEARTBEAT_POLL_S = 10.0
 """The interval between polls. It is shorter than the heartbeat's, so a live holder shows within two or three polls."""
 
 
@@ -47,16 +47,16 @@ class Predecessor:
 
 async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
     """Return the run to take over from, once its heartbeat is stale. Raises OrchestratorError if it holds no master."""
-    state = await _wait_until_abandoned(cluster, await find_run(cluster, run))
+    state = await _wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.claims:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
     try:
-        return Predecessor(run, await state.plan(cluster))
+        return Predecessor(run, await state.read_likely_plan(cluster))
     except HaltedError:
         return Predecessor(run, None)
 
 
-async def refuse_open_run(cluster: Cluster, observation: Seen, taken_over: str) -> None:
+async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str) -> None:
     """Raise LockedError if a run other than ``taken_over`` holds a host.
 
     If that run can be taken over, the error explains how.
@@ -64,13 +64,13 @@ async def refuse_open_run(cluster: Cluster, observation: Seen, taken_over: str) 
     try:
         refuse_claimed(observation, taken_over)
     except LockedError as error:
-        claims = [facts.markers.claim for facts in observation.views.values() if facts.markers.claim]
+        claims = [facts.markers.claim for facts in observation.facts_by_host.values() if facts.markers.claim]
         if taken_over or any(claim.is_held for claim in claims) or len({claim.run for claim in claims}) > 1:
             raise
         run, next_step = claims[0].run, error.next_step
         with suppress(OrchestratorError):
-            open_plan = await (await find_run(cluster, run)).plan(cluster)
-            if open_plan.kind in UNDOS:  # resuming an undo would restore nothing
+            open_plan = await (await require_run(cluster, run)).read_likely_plan(cluster)
+            if open_plan.kind in UNDO_KINDS:  # resuming an undo would restore nothing
                 next_step = suggest_retry("--take-over", run)
         advice = f"if that run cannot finish, add --take-over {run}"
         raise LockedError(with_advice(error.message, advice), next_step) from None
@@ -80,14 +80,19 @@ def take_over_from(
     predecessor: Predecessor, plan: Plan, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]
 ) -> Plan:
     """Return the restore plan, amended to take over from the predecessor."""
-    masters = masters_of(plan.inventory, facts_by_host, plan.run)
-    phases = taking_over(plan.phases, masters, predecessor.run, predecessor.plan)
+    masters = build_masters(plan.inventory, facts_by_host, plan.run)
+    phases = with_take_over(plan.phases, masters, predecessor.run, predecessor.plan)
     lost = (*plan.lost, f"run {predecessor.run}: it can no longer be resumed or undone; its kept data stays")
-    changes = {"undoes": predecessor.run, "phases": phases, "files": used_by(phases, cluster.scripts), "lost": lost}
+    changes = {
+        "undoes": predecessor.run,
+        "phases": phases,
+        "files": scripts_used_by(phases, cluster.scripts),
+        "lost": lost,
+    }
     return plan.model_copy(update=changes)
 
 
-async def await_silence(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
+async def wait_for_stale_heartbeat(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
     """Wait until no laptop holds the run, and return the run's current state.
 
     Raises LockedError if the holder sends a heartbeat or ends the run in the meantime.
@@ -98,21 +103,21 @@ async def await_silence(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
 
 async def _wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
     heartbeat_age_s = -1
-    while claim := heard(state.claims.values()):
+    while claim := median_live_claim(state.claims.values()):
         assert claim.silent_s is not None
-        if is_abandoned(run_folder(cluster.inventory.cluster, state.run), state.newest_name):
+        if is_abandoned(local_run_directory(cluster.inventory.cluster, state.run), state.newest_name):
             cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
             break
         if claim.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
-            refuse_held(state)
+            refuse_live_holder(state)
         heartbeat_age_s = claim.silent_s
-        remaining_s = math.ceil(SILENT_S) - heartbeat_age_s
+        remaining_s = math.ceil(STALE_HEARTBEAT_S) - heartbeat_age_s
         cluster.reporter.note(
             f"run {state.run}: the last heartbeat of {claim.laptop} was {heartbeat_age_s} s ago; "
             f"taking over in {remaining_s} s unless another arrives"
         )
-        await cluster.clock.sleep(min(LOOK_EVERY_S, remaining_s))
-        state = await find_run(cluster, state.run)
+        await cluster.clock.sleep(min(HEARTBEAT_POLL_S, remaining_s))
+        state = await require_run(cluster, state.run)
         if not state.claims:
             raise LockedError(f"run {state.run} has ended meanwhile", suggest_command("status", state.run))
     return state

@@ -5,59 +5,61 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from orchestrator.app.runs.history import RunState, find_run, load_run, refuse_held
+from orchestrator.app.runs.history import RunState, load_run, refuse_live_holder, require_run
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop, new_run
+from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.live_keys import read_live_nodes
-from orchestrator.app.session.plan_header import brief, plan_with_header
-from orchestrator.core.cost.live_keys import member_to_ask
-from orchestrator.core.hosts.completion import as_planned, complete, names_its_node
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.workers import merge_workers, restart_workers, with_workers, workers_differ
+from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
 from orchestrator.errors import LockedError, UsageError, suggest_command
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 
 
-def with_restart(cluster: Cluster, how: str) -> Cluster:
+def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
     """Return the cluster with the given restart policy, or unchanged if ``policy`` is empty. Raises UsageError."""
-    if not how:
+    if not policy:
         return cluster
     choices = [restart.value for restart in Restart if restart is not Restart.NONE]
-    if how not in choices:
-        raise UsageError(f"unknown restart {how} (expected {', '.join(choices)})")
-    return replace(cluster, inventory=cluster.inventory.with_restart(Restart(how)))
+    if policy not in choices:
+        raise UsageError(f"unknown restart {policy} (expected {', '.join(choices)})")
+    return replace(cluster, inventory=cluster.inventory.with_restart(Restart(policy)))
 
 
 async def plan_workers(cluster: Cluster) -> Plan:
     """Plan a run that only restarts the workers."""
-    preflight = await checking.check(
-        cluster, None, frozenset(("quorum-healthy", "volumes-policy")), checking.without_tool(cluster)
+    preflight = await checking.run_preflight(
+        cluster, None, frozenset(("quorum-healthy", "volumes-policy")), checking.method_without_tool(cluster)
     )
-    refusals.refuse_claimed(preflight.seen)
+    refusals.refuse_claimed(preflight.observation)
     refusals.refuse_blocked(preflight.findings)
-    run, facts_by_host = new_run(cluster.clock), preflight.seen.views
+    run, facts_by_host = new_run_id(cluster.clock), preflight.observation.facts_by_host
     await _resolve_node_names(cluster, facts_by_host)
-    phases = restart_workers(cluster.inventory, facts_by_host, cluster.distro, run, laptop())
-    estimate = brief(len(cluster.inventory.workers) * 60)
-    return plan_with_header(cluster, "workers", run, facts_by_host, phases, estimate, findings=preflight.findings)
+    phases = plan_worker_restart(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name())
+    estimate = no_outage_estimate(len(cluster.inventory.workers) * 60)
+    return assemble_plan(cluster, "workers", run, facts_by_host, phases, estimate, findings=preflight.findings)
 
 
 async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
     """Match the live cluster's Nodes to the workers whose kubelet configuration does not name their Node."""
     workers = [host for host in cluster.inventory.workers if host.name in facts_by_host]
-    member = member_to_ask(facts_by_host)
-    if member is None or all(names_its_node(host, facts_by_host[host.name]) for host in workers):
+    member = newest_serving_member(facts_by_host)
+    if member is None or all(is_node_name_known(host, facts_by_host[host.name]) for host in workers):
         return
     try:
         nodes = await read_live_nodes(cluster, member)
-    except AnswerError as error:
+    except ResponseError as error:
         cluster.reporter.note(f"cannot read the Nodes ({error}): using the workers' names from the inventory instead")
         return
-    cluster.inventory = complete(cluster.inventory, facts_by_host, {node.name: node.address for node in nodes})
+    cluster.inventory = complete_inventory(
+        cluster.inventory, facts_by_host, {node.name: node.address for node in nodes}
+    )
 
 
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
@@ -66,25 +68,33 @@ async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
         return plan
     observation = await cluster.observe([host.name for host in cluster.inventory.workers], all_must_answer=False)
     nodes = dict.fromkeys(plan.snapshot.nodes if plan.snapshot else (), "")
-    current = complete(as_planned(cluster.inventory, plan.inventory, observation.views), observation.views, nodes)
+    current = complete_inventory(
+        complete_from_plan(cluster.inventory, plan.inventory, observation.facts_by_host),
+        observation.facts_by_host,
+        nodes,
+    )
     merged = merge_workers(plan, current)
     if not workers_differ(plan.inventory, merged):
         return plan
     cluster.reporter.note("the workers differ from those of the plan: planning their restart again")
-    master_observation = await cluster.observe([host.name for host in plan.inventory.stopped], all_must_answer=False)
-    return with_workers(plan, merged, observation.views | master_observation.views, cluster.distro, cluster.scripts)
+    master_observation = await cluster.observe(
+        [host.name for host in plan.inventory.hosts_to_stop], all_must_answer=False
+    )
+    return replan_workers(
+        plan, merged, observation.facts_by_host | master_observation.facts_by_host, cluster.distro, cluster.scripts
+    )
 
 
-async def open_workers_run(cluster: Cluster) -> RunState | None:
+async def find_run_awaiting_workers(cluster: Cluster) -> RunState | None:
     """Return the open run that has yet to restart its workers, or None if no run is open.
 
     Raises LockedError if the run is in progress or has not reached its workers yet.
     """
     try:
-        state = await find_run(cluster, None)
+        state = await require_run(cluster, None)
     except UsageError:
         return None
-    refuse_held(state)
+    refuse_live_holder(state)
     plan = (await load_run(cluster, state.run)).plan
     started_steps = {record.step for records in state.records.values() for record in records}
     start_phase = plan.phase(PhaseName.START)

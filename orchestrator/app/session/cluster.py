@@ -15,17 +15,17 @@ from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import stop_on_signals
-from orchestrator.core.hosts.completion import complete
+from orchestrator.core.hosts.completion import complete_inventory
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import pluralize
-from orchestrator.core.timeouts import HOST_TIMEOUT, LOOK_S, parse_host_timeout
+from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
 from orchestrator.distros import DISTROS
-from orchestrator.engine.observe import Seen, observe, refuse_silent
-from orchestrator.engine.stop import Stop
+from orchestrator.engine.observe import Observation, observe, raise_if_unreachable
+from orchestrator.engine.stop import StopRequest
 from orchestrator.errors import RefusedError
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
@@ -55,33 +55,33 @@ class Cluster:
     inventory: Inventory
     distro: Distro
     scripts: Scripts
-    opened: Connections
+    connections: Connections
     clock: SystemClock
     reporter: Reporter
-    stop: Stop = field(default_factory=Stop)
+    stop: StopRequest = field(default_factory=StopRequest)
     host_key: Callable[[str], str] = lambda _: ""
     public_key: Callable[[str], str] = lambda _: ""
     ssh_port: Callable[[str], int] = lambda _: 0
-    carrier: Callable[[Relay, float], FileDistributor] | None = None
+    create_distributor: Callable[[Relay, float], FileDistributor] | None = None
     late: frozenset[str] = frozenset()
     log_in: Callable[[Sequence[str]], Awaitable[Connections]] | None = None
-    began_s: float = 0.0
-    was_free: bool = False
+    started_s: float = 0.0
+    was_unclaimed: bool = False
 
     @property
     def remotes(self) -> dict[str, Remote]:
         """The connected hosts, by name."""
-        return dict(self.opened.remotes)
+        return dict(self.connections.remotes)
 
     async def connect(self, hosts: Iterable[str]) -> None:
         """Connect to those of the given hosts that have not been tried yet."""
-        tried = self.opened.hosts
+        tried = self.connections.hosts
         if self.log_in and (untried := [host for host in hosts if host not in tried]):
             added = await self.log_in(untried)
-            self.opened.remotes.update(added.remotes)
-            self.opened.failures.update(added.failures)
+            self.connections.remotes.update(added.remotes)
+            self.connections.failures.update(added.failures)
 
-    async def open_workers(self) -> None:
+    async def connect_workers(self) -> None:
         """Connect to the workers, if the command started without them."""
         await self.connect(host.name for host in self.inventory.workers)
 
@@ -94,35 +94,35 @@ class Cluster:
 
         ``file_bytes`` is the size limit for the output of a script that prints the content of files.
         """
-        return await self.opened.look(host, replace(self.command(script), file_bytes=file_bytes))
+        return await self.connections.query(host, replace(self.command(script), file_bytes=file_bytes))
 
-    async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Seen:
+    async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Observation:
         """Gather facts from the given hosts, or from all, and complete the inventory with what they report.
 
         Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
-        observation = await observe(self.inventory, self.opened, self.distro, self.scripts, self.clock, only=hosts)
+        observation = await observe(self.inventory, self.connections, self.distro, self.scripts, self.clock, only=hosts)
         if all_must_answer:
-            observation.refuse_silent(self.inventory)
-        self.inventory = complete(self.inventory, observation.views, {})
+            observation.require_reachable(self.inventory)
+        self.inventory = complete_inventory(self.inventory, observation.facts_by_host, {})
         unclaimed = {
-            name for name, facts in observation.views.items() if not (facts.markers.claim or facts.markers.hold)
+            name for name, facts in observation.facts_by_host.items() if not (facts.markers.claim or facts.markers.hold)
         }
-        self.was_free = all(host.name in unclaimed for host in self.inventory.stopped)
+        self.was_unclaimed = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
 
     def leave_out(self, names: Collection[str]) -> Cluster:
         """Return a cluster that shares these connections but leaves out the named masters and workers."""
         return replace(self, inventory=self.inventory.leave_out(names))
 
-    def skip(self, workers: Iterable[Host]) -> Cluster:
+    def skip_workers(self, workers: Iterable[Host]) -> Cluster:
         """Return a cluster that leaves out the given workers, ignoring any that are not workers in the inventory."""
         return self.leave_out({host.name for host in workers} & {host.name for host in self.inventory.workers})
 
-    def refuse_silent_masters(self) -> None:
+    def require_masters_connected(self) -> None:
         """Raise UnreachableError or LoginError if a control plane host that is not late has no connection."""
-        masters = {host.name for host in self.inventory.stopped if host.name not in self.late}
-        refuse_silent({name: failure for name, failure in self.opened.failures.items() if name in masters})
+        masters = {host.name for host in self.inventory.hosts_to_stop if host.name not in self.late}
+        raise_if_unreachable({name: failure for name, failure in self.connections.failures.items() if name in masters})
 
 
 @asynccontextmanager
@@ -145,9 +145,11 @@ async def open_cluster(
     templates = read_templates()
     deferred_roles = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
     names = [host.name for host in inventory.hosts if host.role not in deferred_roles and host.name not in late_outputs]
-    stop = Stop()
+    stop = StopRequest()
     with stop_on_signals(stop):
-        async with ConnectionPool(inventory, templates, SudoPasswords(inventory).of, patience=_host_timeouts()) as pool:
+        async with ConnectionPool(
+            inventory, templates, SudoPasswords(inventory).password_for, timeouts=_host_timeouts()
+        ) as pool:
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
             connections = await pool.open(names)
             connections.failures.update(late_outputs)
@@ -155,20 +157,20 @@ async def open_cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                opened=connections,
+                connections=connections,
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
                 host_key=pool.host_key,
                 public_key=pool.public_key,
                 ssh_port=pool.port,
-                carrier=pool.carrier,
+                create_distributor=pool.make_distributor,
                 late=frozenset(late_outputs),
                 log_in=pool.open,
-                began_s=started_s,
+                started_s=started_s,
             )
 
 
 def _host_timeouts() -> Timeouts:
     """Return the timeouts for hosts. Raises UsageError if their environment variable is not a number of seconds."""
-    return Timeouts.longer_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT, "")) / LOOK_S)
+    return Timeouts.scaled_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)

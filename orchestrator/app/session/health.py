@@ -6,33 +6,39 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.health import common_revision, compare_hashes, serving, why_not_compared, with_alarm
+from orchestrator.core.checks.health import (
+    common_revision,
+    compare_hashes,
+    find_master_with_alarm,
+    serving_masters,
+    skipped_comparison_finding,
+)
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.queries import Names, peer_values
+from orchestrator.core.hosts.queries import NameBudget, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.text import printable
-from orchestrator.core.timeouts import HOLDS_S
-from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
+from orchestrator.core.timeouts import INSPECT_MEMBER_S
+from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.kubernetes.registry import read_key
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 
-async def examine(
+async def examine_health(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], *, compare_data: bool
 ) -> tuple[Finding, ...]:
     """Compare the members' data and, if a database is full, report which resources have the most objects."""
-    members = serving(
+    members = serving_masters(
         {host.name: facts_by_host[host.name] for host in cluster.inventory.masters if host.name in facts_by_host}
     )
-    full_member = with_alarm(members, "NOSPACE")
+    full_member = find_master_with_alarm(members, "NOSPACE")
     findings = (await _report_largest_resources(cluster, full_member),) if full_member else ()
     if len(members) < 2:
         return findings
-    if skipped := why_not_compared(members, is_asked_for=compare_data):
+    if skipped := skipped_comparison_finding(members, is_requested=compare_data):
         return (*findings, skipped)
     revision = common_revision(members)
     cluster.reporter.note("comparing the members' data")
@@ -41,31 +47,33 @@ async def examine(
     return (*findings, *compare_hashes(hashes, revision))
 
 
-async def _query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | AnswerError:
+async def _query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | ResponseError:
     assert facts.member.config is not None
     values = {**peer_values(facts.member.config), "revision": str(revision)}
-    output = await cluster.query(facts.host, Script(file="observe/hash.sh", values={**values}, timeout_s=HOLDS_S))
+    output = await cluster.query(
+        facts.host, Script(file="observe/hash.sh", values={**values}, timeout_s=INSPECT_MEMBER_S)
+    )
     body = parse_http(output.text).body
     try:
         return parse_hash_kv(body)
-    except AnswerError:
-        return AnswerError(printable(output.detail or body.strip()[:100] or "no answer"))
+    except ResponseError:
+        return ResponseError(printable(output.detail or body.strip()[:100] or "no answer"))
 
 
 async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Finding:
     from orchestrator.app.session.live_keys import read_live_keys  # rarely needed, and `check` must start fast
 
-    counts, names = Counter[str](), Names()
+    counts, names = Counter[str](), NameBudget()
 
     def add(key: bytes, _revision: int) -> None:
         resource = read_key(facts.api.etcd_prefix.encode() + b"/", key).resource
         if resource not in counts:
-            names.keep(resource, 100)
+            names.charge(resource, 100)
         counts[resource] += 1
 
     try:
         await read_live_keys(cluster, facts, "counting", add)
-    except AnswerError as error:
+    except ResponseError as error:
         return unchecked("live-alarm", "", f"what fills the database: {error}", "run `snapshot inspect` on a backup")
     summary = ", ".join(f"{count:,} {printable(resource)}" for resource, count in counts.most_common(5))
     return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {summary}")

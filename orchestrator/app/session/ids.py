@@ -14,17 +14,17 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.journal import FileJournal
 
 
-def new_run(clock: SystemClock) -> str:
+def new_run_id(clock: SystemClock) -> str:
     """Return a new run id, which consists of the current time and four hex digits and is a valid file name."""
     return f"{clock.now_utc().replace('-', '').replace(':', '').lower()}-{secrets.token_hex(2)}"
 
 
-def new_attempt(number: int) -> str:
+def new_attempt_name(number: int) -> str:
     """Return a new attempt name: the number, and a nonce that distinguishes two laptops with the same number."""
     return f"{number}-{secrets.token_hex(3)}"
 
 
-def laptop() -> str:
+def laptop_name() -> str:
     """Return USER@HOST, which identifies this laptop to other operators.
 
     Characters that would need escaping in the claim's JSON are replaced.
@@ -32,16 +32,16 @@ def laptop() -> str:
     return re.sub(r"[^A-Za-z0-9@._-]", "_", f"{getpass.getuser()}@{socket.gethostname()}")
 
 
-def cluster_folder(cluster: str) -> Path:
+def cluster_directory(cluster: str) -> Path:
     """Return a cluster's directory on the laptop, which has a subdirectory for each run."""
     return platformdirs.user_state_path("orchestrator") / cluster
 
 
-def run_folder(cluster: str, run: str) -> Path:
+def local_run_directory(cluster: str, run: str) -> Path:
     """Return a run's directory on the laptop."""
-    return cluster_folder(cluster) / run
+    return cluster_directory(cluster) / run
 
 
 def open_journal(cluster: str, run: str, clock: SystemClock) -> FileJournal:
     """Open the journal of a run on the laptop."""
-    return FileJournal(run_folder(cluster, run), clock.now_utc)
+    return FileJournal(local_run_directory(cluster, run), clock.now_utc)

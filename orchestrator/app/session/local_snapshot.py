@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.adapters.stores.first_bytes import is_plain
-from orchestrator.core.backups.locations import Local, Location, OnHost
+from orchestrator.adapters.stores.file_type import is_readable_in_place
+from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
 
@@ -20,7 +20,7 @@ LAPTOP = "laptop"
 
 
 @dataclass(frozen=True, slots=True)
-class Located:
+class ReadableSnapshot:
     """A snapshot that is readable on the laptop, possibly as a temporary copy.
 
     Attributes:
@@ -32,18 +32,18 @@ class Located:
 
     path: Path
     address: str
-    origin: OnHost | None = None
-    facts: bytes = b""
+    origin: HostLocation | None = None
+    metadata: bytes = b""
 
 
-def database_of(location: Local) -> Local:
+def resolve_database_file(location: LocalLocation) -> LocalLocation:
     """Return the database file if the location is an etcd data directory, or else the location itself."""
     databases = (Path(location.path, relative_path) for relative_path in ("member/snap/db", "snap/db"))
-    return next((Local(str(path)) for path in databases if os.path.isfile(path)), location)  # noqa: PTH113 - never raises
+    return next((LocalLocation(str(path)) for path in databases if os.path.isfile(path)), location)  # noqa: PTH113 - never raises
 
 
 @contextmanager
-def under_its_name(snapshot: Located) -> Iterator[None]:
+def errors_with_original_name(snapshot: ReadableSnapshot) -> Iterator[None]:
     """Make errors name the snapshot's original location instead of its temporary copy."""
     try:
         yield
@@ -58,19 +58,19 @@ def under_its_name(snapshot: Located) -> Iterator[None]:
         raise
 
 
-def in_place(location: Location) -> Located | None:
+def readable_in_place(location: Location) -> ReadableSnapshot | None:
     """Return the snapshot, without its metadata, if it is a plain local file. Return None if it must be copied first.
 
     Raises UsageError if the file is not a snapshot.
     """
-    if not isinstance(location, Local) or not is_plain(location.path):
+    if not isinstance(location, LocalLocation) or not is_readable_in_place(location.path):
         return None
     path = Path(location.path)
-    return Located(path, str(path.absolute()))
+    return ReadableSnapshot(path, str(path.absolute()))
 
 
 @contextmanager
-def reading(path: Path, reporter: Reporter, passes: int = 1) -> Iterator[Callable[[int], None]]:
+def reading_progress(path: Path, reporter: Reporter, passes: int = 1) -> Iterator[Callable[[int], None]]:
     """Show the progress of reading a local file. Yield a callback that takes the bytes read so far in all passes."""
     total = passes * path.stat().st_size if path.exists() else 0
     yield lambda done: reporter.transfer_progress(LAPTOP, done, total)

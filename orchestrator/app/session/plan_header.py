@@ -11,15 +11,15 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
-from orchestrator.core.plans.summary import facts_of
-from orchestrator.core.scripts import used_by
+from orchestrator.core.plans.summary import binding_facts
+from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.volumes import Volume
 
 
-class Details(TypedDict, total=False):
+class OptionalPlanFields(TypedDict, total=False):
     """The fields of a plan that only some kinds of plan have."""
 
     undoes: str
@@ -38,14 +38,14 @@ class Details(TypedDict, total=False):
     volumes: tuple[Volume, ...]
 
 
-def plan_with_header(
+def assemble_plan(
     cluster: Cluster,
     kind: PlanKind,
     run: str,
     facts_by_host: Mapping[str, HostFacts],
     phases: tuple[Phase, ...],
     estimate: Estimate,
-    **details: Unpack[Details],
+    **details: Unpack[OptionalPlanFields],
 ) -> Plan:
     """Build a plan from its phases, and include every script that they use."""
     return Plan(
@@ -55,15 +55,15 @@ def plan_with_header(
         tool_version=__version__,
         tool_build=build_id(),
         inventory=cluster.inventory,
-        facts=facts_of(cluster.inventory, facts_by_host),
+        facts=binding_facts(cluster.inventory, facts_by_host),
         host_keys={name: cluster.host_key(name) for name in cluster.remotes},
         estimate=estimate,
-        files=used_by(phases, cluster.scripts),
+        files=scripts_used_by(phases, cluster.scripts),
         phases=phases,
         **details,
     )
 
 
-def brief(total_s: int, kept_bytes: int = 0) -> Estimate:
+def no_outage_estimate(total_s: int, kept_bytes: int = 0) -> Estimate:
     """Return the estimate for a plan that uploads no snapshot and causes no outage."""
     return Estimate(upload_bytes=0, kept_bytes=kept_bytes, outage_s=0, total_s=total_s)

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Sequence
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.text import join_names
-from orchestrator.engine.observe import Seen
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import LockedError, RefusedError, suggest_command
 
 
-def refuse_claimed(observation: Seen, taken_over: str = "") -> None:
+def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
     """Raise LockedError if a run other than ``taken_over`` holds a host. Only one run is allowed at a time."""
-    for name, facts in observation.views.items():
+    for name, facts in observation.facts_by_host.items():
         if (claim := facts.markers.claim) and claim.run != taken_over:
             raise LockedError(
                 f"{name} is held by run {claim.run} of {claim.laptop} since {claim.taken_at_utc}",
@@ -21,9 +21,9 @@ def refuse_claimed(observation: Seen, taken_over: str = "") -> None:
             )
 
 
-def refuse_ambiguous(observation: Seen) -> None:
+def refuse_ambiguous_etcd(observation: Observation) -> None:
     """Raise RefusedError if it is unclear on any host which etcd belongs to the cluster."""
-    faults = (fault for facts in observation.views.values() for fault in facts.faults)
+    faults = (fault for facts in observation.facts_by_host.values() for fault in facts.faults)
     refuse_blocked(fault for fault in faults if fault.name in ("etcd-ambiguous", "static-pod-path"))
 
 

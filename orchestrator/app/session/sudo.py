@@ -15,7 +15,7 @@ from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.errors import LoginError, suggest_external
 
-FILE = "ORCHESTRATOR_SUDO_PASSWORD_FILE"
+PASSWORD_FILE_ENV_VAR = "ORCHESTRATOR_SUDO_PASSWORD_FILE"  # noqa: S105 - the name of a variable
 """The environment variable that names a directory with one password file per host, or a single password file.
 
 A single file applies to the hosts with `sudo: password`, or to all hosts if none has that setting.
@@ -36,10 +36,10 @@ class SudoPasswords:
         self._shared: dict[str, str] = {}  # by user
         self._last = ""
 
-    async def of(self, name: str) -> str:
+    async def password_for(self, name: str) -> str:
         """Return the password for this host. Raises LoginError."""
         host = self._inventory.host(name)
-        if location := os.environ.get(FILE):
+        if location := os.environ.get(PASSWORD_FILE_ENV_VAR):
             return _read_password(self._password_file(Path(location), host))
         if host.sudo is not Sudo.PASSWORD:
             return await self._prompt(host)
@@ -61,7 +61,7 @@ class SudoPasswords:
         if not sys.stdin.isatty():
             raise LoginError(
                 f"{host.name}: sudo needs a password, but there is no terminal to ask on; "
-                f"set {FILE} to a file that only you can read"
+                f"set {PASSWORD_FILE_ENV_VAR} to a file that only you can read"
             )
         hint = " (Enter repeats the last one)" if self._last else ""
         typed = await ask_secret(f"sudo password for {_login_user(host)} on {host.name}{hint}: ")

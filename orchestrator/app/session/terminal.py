@@ -10,7 +10,7 @@ import tty
 from contextlib import suppress
 from pathlib import Path
 
-from orchestrator.engine.stop import Stop, record_signal
+from orchestrator.engine.stop import StopRequest, record_signal
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -20,7 +20,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
     once, and the running steps finish on their hosts.
     """
 
-    def __init__(self, stop: Stop) -> None:
+    def __init__(self, stop: StopRequest) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
         self._previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
@@ -38,10 +38,10 @@ class stop_on_signals:  # noqa: N801 - used as a statement
             signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
-        record_signal(number, during_a_run=self._stop.gracefully)
+        record_signal(number, during_a_run=self._stop.is_graceful)
         is_repeated = bool(self._stop.signal_number)
         self._stop.signal_number = number
-        if is_repeated or number == signal.SIGHUP or not self._stop.gracefully:
+        if is_repeated or number == signal.SIGHUP or not self._stop.is_graceful:
             if self._task:
                 self._task.cancel()
             return

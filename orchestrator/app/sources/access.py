@@ -17,10 +17,22 @@ from contextlib import (
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.adapters.stores.first_bytes import refuse_missing
-from orchestrator.app.session.local_snapshot import Located, database_of, in_place, under_its_name
+from orchestrator.adapters.stores.file_type import require_snapshot_file
+from orchestrator.app.session.local_snapshot import (
+    ReadableSnapshot,
+    errors_with_original_name,
+    readable_in_place,
+    resolve_database_file,
+)
 from orchestrator.app.sources.checksums import verify_local_checksum
-from orchestrator.core.backups.locations import Folder, Local, Location, OnHost, parse_location, parse_snapshot
+from orchestrator.core.backups.locations import (
+    HostLocation,
+    LocalLocation,
+    Location,
+    NewestInDirectory,
+    parse_location,
+    parse_snapshot,
+)
 from orchestrator.ports import Reporter
 
 if TYPE_CHECKING:
@@ -31,44 +43,44 @@ ReporterFactory = Callable[[], AbstractContextManager[Reporter]]
 
 
 @asynccontextmanager
-async def with_snapshot(
+async def connect_with_snapshot(
     snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster]
-) -> AsyncIterator[tuple[Cluster, Located]]:
+) -> AsyncIterator[tuple[Cluster, ReadableSnapshot]]:
     """Connect to the cluster, and yield it with the snapshot. A missing local file is refused before any login."""
-    from orchestrator.app.sources.catalog import choose
-    from orchestrator.app.sources.locations import located
+    from orchestrator.app.sources.catalog import resolve_snapshot_location
+    from orchestrator.app.sources.locations import readable_snapshot
 
     requested = parse_snapshot(snapshot)
-    location = requested.place if isinstance(requested, Folder) else requested
-    if isinstance(location, Local) and (database := database_of(location)) != location:
+    location = requested.location if isinstance(requested, NewestInDirectory) else requested
+    if isinstance(location, LocalLocation) and (database := resolve_database_file(location)) != location:
         requested = database
-    if isinstance(requested, Local):
-        refuse_missing(Path(requested.path))
+    if isinstance(requested, LocalLocation):
+        require_snapshot_file(Path(requested.path))
     async with (
         cluster_context as cluster,
-        located(await choose(requested, cluster), cluster.reporter, cluster) as source,
+        readable_snapshot(await resolve_snapshot_location(requested, cluster), cluster.reporter, cluster) as source,
     ):
-        with under_its_name(source):
+        with errors_with_original_name(source):
             yield cluster, source
 
 
 @contextmanager
 def standalone_snapshot(
     snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
-) -> Iterator[tuple[Located, Reporter]]:
+) -> Iterator[tuple[ReadableSnapshot, Reporter]]:
     """Yield a snapshot and a reporter, connecting to the cluster only to copy a file from a host.
 
     A remote snapshot is copied first, so that reading it can be interrupted like reading a local file.
     """
     location = parse_location(snapshot)
-    if isinstance(location, Local):
-        location = database_of(location)
-        refuse_missing(Path(location.path))
-    local = in_place(location)
+    if isinstance(location, LocalLocation):
+        location = resolve_database_file(location)
+        require_snapshot_file(Path(location.path))
+    local = readable_in_place(location)
     with (
         nullcontext(local) if local else _temporary_copy(location, cluster_context, new_reporter) as source,
         new_reporter() as reporter,
-        under_its_name(source),
+        errors_with_original_name(source),
     ):
         if local:
             verify_local_checksum(local.path, reporter)
@@ -78,18 +90,18 @@ def standalone_snapshot(
 @contextmanager
 def _temporary_copy(
     location: Location, cluster_context: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
-) -> Iterator[Located]:
+) -> Iterator[ReadableSnapshot]:
     import asyncio
 
-    from orchestrator.app.sources.locations import fetch, private_spool
+    from orchestrator.app.sources.locations import fetch_snapshot, private_spool
 
-    async def copy(spool: Spool) -> Located:
+    async def copy(spool: Spool) -> ReadableSnapshot:
         try:
-            if isinstance(location, OnHost):
+            if isinstance(location, HostLocation):
                 async with cluster_context as cluster:
-                    return await fetch(location, spool, cluster.reporter, cluster)
+                    return await fetch_snapshot(location, spool, cluster.reporter, cluster)
             with new_reporter() as reporter:
-                return await fetch(location, spool, reporter)
+                return await fetch_snapshot(location, spool, reporter)
         except asyncio.CancelledError as error:
             raise KeyboardInterrupt from error
 

@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from orchestrator.adapters.source import BytesSource
+from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.stores import age
-from orchestrator.adapters.stores.archive import read_archive, write_files
+from orchestrator.adapters.stores.archive import read_archive, write_host_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.locations import open_location
-from orchestrator.core.backups.host_files import BYTES_MAX, About, HostFile
-from orchestrator.core.backups.locations import IDENTITY, Local, Location, parse_location
+from orchestrator.core.backups.host_files import MAX_HOST_FILES_BYTES, ArchiveMetadata, HostFile
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, LocalLocation, Location, parse_location
 from orchestrator.errors import UsageError
 from orchestrator.formats import NewerFormatError
 
@@ -30,7 +30,7 @@ class Archive:
     """
 
     address: str
-    about: About
+    about: ArchiveMetadata
     files: Mapping[str, tuple[HostFile, ...]]
 
 
@@ -38,7 +38,7 @@ async def open_archive(address: str, cluster: Cluster) -> Archive:
     """Read and decrypt a local or remote archive. Raises OrchestratorError."""
     location = parse_location(address)
     cluster.reporter.note(f"reading {location}")
-    content, max_bytes = bytearray(), BYTES_MAX * len(cluster.inventory.hosts)
+    content, max_bytes = bytearray(), MAX_HOST_FILES_BYTES * len(cluster.inventory.hosts)
     async with open_location(location, cluster) as stored:
         async for chunk in stored.chunks():
             content += chunk
@@ -54,20 +54,20 @@ async def open_archive(address: str, cluster: Cluster) -> Archive:
 
 
 def _decrypt_if_needed(content: bytes, name: str) -> bytes:
-    if not content.startswith(age.MARKS):
+    if not content.startswith(age.MAGIC_PREFIXES):
         return content
-    identity = os.environ.get(IDENTITY)
+    identity = os.environ.get(IDENTITY_FILE_VARIABLE)
     if not identity:
         raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
     return age.decrypt_bytes(content, Path(identity), name)
 
 
 def _absolute_address(location: Location) -> str:
-    return str(Path(location.path).absolute()) if isinstance(location, Local) else str(location)
+    return str(Path(location.path).absolute()) if isinstance(location, LocalLocation) else str(location)
 
 
-async def sources_of(address: str, cluster: Cluster) -> dict[str, BytesSource]:
+async def archive_push_sources(address: str, cluster: Cluster) -> dict[str, BytesSource]:
     """Return the bundle of files to upload to each master, keyed by the bundle's sha256. Raises OrchestratorError."""
     archive = await open_archive(address, cluster)
-    contents = [write_files(files) for files in archive.files.values()]
+    contents = [write_host_archive(files) for files in archive.files.values()]
     return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

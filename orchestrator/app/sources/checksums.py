@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from orchestrator.adapters.text_decoding import decode_text
-from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES, recorded_sums
+from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES, recorded_checksums
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.ports import Reporter
@@ -24,8 +24,8 @@ def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], st
     """
     if content is None:
         return
-    checksum_file = f"{address}{CHECKSUM_ENDING}"
-    recorded = recorded_sums(decode_text(content), posixpath.basename(address))
+    checksum_file = f"{address}{CHECKSUM_SUFFIX}"
+    recorded = recorded_checksums(decode_text(content), posixpath.basename(address))
     if not recorded:
         with reporter.suspended():  # also with --quiet: the operator relies on this check
             warning = f"not checked: cannot read the snapshot's sha256 in {printable(checksum_file)}"
@@ -50,7 +50,7 @@ def verify_local_checksum(path: Path, reporter: Reporter) -> None:
         except OSError as error:
             raise UsageError(f"cannot read the snapshot {path}: {error.strerror}") from error
 
-    verify_checksum(str(path), _read_checksum_file(Path(f"{path}{CHECKSUM_ENDING}")), sha256, reporter)
+    verify_checksum(str(path), _read_checksum_file(Path(f"{path}{CHECKSUM_SUFFIX}")), sha256, reporter)
 
 
 def _read_checksum_file(path: Path) -> bytes | None:
@@ -58,6 +58,6 @@ def _read_checksum_file(path: Path) -> bytes | None:
         return None
     try:
         with path.open("rb") as file:
-            return file.read(MOST_CHECKSUM_BYTES)
+            return file.read(MAX_CHECKSUM_BYTES)
     except OSError:
         return b""

@@ -16,36 +16,46 @@ from typing import TYPE_CHECKING
 
 import platformdirs
 
-from orchestrator.adapters.stores.directory import BackupFolder, LocalSnapshot
-from orchestrator.adapters.stores.first_bytes import STDIN, is_encrypted, is_plain
+from orchestrator.adapters.stores.codec import decrypt, unpack
+from orchestrator.adapters.stores.directory import BackupDirectory, LocalSnapshot
+from orchestrator.adapters.stores.file_type import STDIN, is_encrypted, is_readable_in_place
 from orchestrator.adapters.stores.master import MasterSnapshot
-from orchestrator.adapters.stores.packed import decrypt, unpack
-from orchestrator.adapters.stores.spool import Spool, passing_spool
-from orchestrator.app.session.local_snapshot import LAPTOP, Located, in_place
+from orchestrator.adapters.stores.spool import Spool, temporary_spool
+from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, readable_in_place
 from orchestrator.app.sources.checksums import verify_checksum, verify_local_checksum
-from orchestrator.core.backups.locations import IDENTITY, Destination, Local, Location, Objects, OnHost, Sftp
+from orchestrator.core.backups.locations import (
+    IDENTITY_FILE_VARIABLE,
+    Destination,
+    HostLocation,
+    LocalLocation,
+    Location,
+    ObjectStoreLocation,
+    SftpLocation,
+)
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_external
 from orchestrator.ports import BackupStore, Remote, Reporter, StoredSnapshot
 
 if TYPE_CHECKING:
-    from orchestrator.adapters.stores.objects import ObjectFiles
+    from orchestrator.adapters.stores.objects import ObjectStoreFiles
     from orchestrator.adapters.stores.sftp import SftpFiles
     from orchestrator.app.session.cluster import Cluster
 
 
 @contextlib.asynccontextmanager
-async def open_store(destination: Destination, *, private: bool = False) -> AsyncIterator[tuple[BackupStore, Spool]]:
+async def open_backup_store(
+    destination: Destination, *, private: bool = False
+) -> AsyncIterator[tuple[BackupStore, Spool]]:
     """Open a backup store, and yield it with the local spool into which new snapshots are downloaded.
 
     With ``private``, the spool is never inside the store. Use this for data that must not reach the store before it is
     encrypted. Raises OrchestratorError.
     """
-    if isinstance(destination, Local):
-        directory = BackupFolder(Path(destination.path))
+    if isinstance(destination, LocalLocation):
+        directory = BackupDirectory(Path(destination.path))
         with private_spool() if private else contextlib.nullcontext(directory.spool) as spool:
             yield directory, spool
     else:
-        async with open_away(destination) as files:
+        async with open_external_storage(destination) as files:
             with private_spool() as spool:
                 yield files, spool
 
@@ -53,7 +63,7 @@ async def open_store(destination: Destination, *, private: bool = False) -> Asyn
 @contextlib.asynccontextmanager
 async def open_location(location: Location, cluster: Cluster | None = None) -> AsyncIterator[StoredSnapshot]:
     """Open the snapshot at a local or remote location. Raises OrchestratorError."""
-    if isinstance(location, Local):
+    if isinstance(location, LocalLocation):
         yield LocalSnapshot(Path(location.path))
     else:
         async with _open_remote(location, cluster) as stored:
@@ -62,19 +72,21 @@ async def open_location(location: Location, cluster: Cluster | None = None) -> A
 
 @contextlib.asynccontextmanager
 async def _open_remote(
-    location: OnHost | Sftp | Objects, cluster: Cluster | None
-) -> AsyncIterator[MasterSnapshot | SftpFiles | ObjectFiles]:
-    if isinstance(location, OnHost):
-        yield MasterSnapshot(master_of(location, cluster), location.path, cluster.scripts if cluster else {})
+    location: HostLocation | SftpLocation | ObjectStoreLocation, cluster: Cluster | None
+) -> AsyncIterator[MasterSnapshot | SftpFiles | ObjectStoreFiles]:
+    if isinstance(location, HostLocation):
+        yield MasterSnapshot(master_connection(location, cluster), location.path, cluster.scripts if cluster else {})
     else:
-        async with open_away(location) as files:
+        async with open_external_storage(location) as files:
             yield files
 
 
 @contextlib.asynccontextmanager
-async def open_away(location: Sftp | Objects) -> AsyncIterator[SftpFiles | ObjectFiles]:
+async def open_external_storage(
+    location: SftpLocation | ObjectStoreLocation,
+) -> AsyncIterator[SftpFiles | ObjectStoreFiles]:
     """Open a location on an SFTP server or in object storage. Raises OrchestratorError."""
-    if isinstance(location, Objects):
+    if isinstance(location, ObjectStoreLocation):
         yield _open_object_storage(location)
     else:
         from orchestrator.adapters.stores.sftp import open_sftp
@@ -84,74 +96,78 @@ async def open_away(location: Sftp | Objects) -> AsyncIterator[SftpFiles | Objec
 
 
 @contextlib.asynccontextmanager
-async def located(location: Location, reporter: Reporter, cluster: Cluster | None = None) -> AsyncIterator[Located]:
+async def readable_snapshot(
+    location: Location, reporter: Reporter, cluster: Cluster | None = None
+) -> AsyncIterator[ReadableSnapshot]:
     """Yield a snapshot that is readable on the laptop. A remote one is copied to a private temporary file.
 
     Raises OrchestratorError.
     """
     with private_spool_for(location) as spool:
-        yield await fetch(location, spool, reporter, cluster)
+        yield await fetch_snapshot(location, spool, reporter, cluster)
 
 
-async def fetch(location: Location, spool: Spool | None, reporter: Reporter, cluster: Cluster | None = None) -> Located:
+async def fetch_snapshot(
+    location: Location, spool: Spool | None, reporter: Reporter, cluster: Cluster | None = None
+) -> ReadableSnapshot:
     """Make a snapshot readable on the laptop, downloading, decrypting and decompressing it into the spool as needed.
 
     ``spool`` may be None for a plain local file, which is read in place. Raises OrchestratorError.
     """
-    if isinstance(location, Local):
+    if isinstance(location, LocalLocation):
         return await _fetch_local(location, spool, reporter)
     assert spool is not None
     reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
     async with _open_remote(location, cluster) as stored:
         name, size_bytes = posixpath.basename(str(location)), await stored.size_bytes()
-        if reason := spool.why_no_room(size_bytes):
+        if reason := spool.disk_space_problem(size_bytes):
             raise UsageError(f"cannot copy {location}: {reason}; set TMPDIR to a directory on a larger disk")
         on_progress = partial(_report_progress, reporter, size_bytes)
         checksums = await stored.checksums()
         sha256 = await spool.receive(name, stored.chunks(), on_progress, size_bytes)
         metadata = await stored.read_metadata()
     verify_checksum(str(location), checksums, lambda: sha256, reporter)
-    if is_plain(str(spool.part(name))):
-        origin = location if isinstance(location, OnHost) else None
-        return Located(spool.part(name), str(location), origin, metadata)
-    path = _decrypt_and_decompress(spool.part(name), spool, str(location), reporter)
+    if is_readable_in_place(str(spool.part_path(name))):
+        origin = location if isinstance(location, HostLocation) else None
+        return ReadableSnapshot(spool.part_path(name), str(location), origin, metadata)
+    path = _decrypt_and_decompress(spool.part_path(name), spool, str(location), reporter)
     spool.discard(name)
-    return Located(path, str(location), facts=metadata)
+    return ReadableSnapshot(path, str(location), metadata=metadata)
 
 
 def _report_progress(reporter: Reporter, size_bytes: int, done_bytes: int) -> None:
     reporter.transfer_progress(LAPTOP, done_bytes, size_bytes)
 
 
-async def _fetch_local(location: Local, spool: Spool | None, reporter: Reporter) -> Located:
+async def _fetch_local(location: LocalLocation, spool: Spool | None, reporter: Reporter) -> ReadableSnapshot:
     if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe can be read once
         verify_local_checksum(Path(location.path), reporter)
-    if snapshot := in_place(location):
-        return replace(snapshot, facts=await LocalSnapshot(snapshot.path).read_metadata())
+    if snapshot := readable_in_place(location):
+        return replace(snapshot, metadata=await LocalSnapshot(snapshot.path).read_metadata())
     assert spool is not None
     source = Path("/dev/stdin" if location.path == STDIN else location.path)
     if not os.path.isfile(source):  # noqa: PTH113, ASYNC240 - a pipe can be read once
         reporter.note(f"reading {location.path}")
         await spool.receive("pipe", LocalSnapshot(source).chunks(), lambda _: None)
-        source = spool.part("pipe")
-        if is_plain(str(source)):
-            return Located(source, _absolute_address(location))
+        source = spool.part_path("pipe")
+        if is_readable_in_place(str(source)):
+            return ReadableSnapshot(source, _absolute_address(location))
     metadata = await LocalSnapshot(Path(location.path)).read_metadata()
-    return Located(
-        _decrypt_and_decompress(source, spool, location.path, reporter), _absolute_address(location), facts=metadata
+    return ReadableSnapshot(
+        _decrypt_and_decompress(source, spool, location.path, reporter), _absolute_address(location), metadata=metadata
     )
 
 
 def _decrypt_and_decompress(source: Path, spool: Spool, name: str, reporter: Reporter) -> Path:
-    part = spool.part("unpacked")
+    part = spool.part_path("unpacked")
     if is_encrypted(source):
-        identity = os.environ.get(IDENTITY)
+        identity = os.environ.get(IDENTITY_FILE_VARIABLE)
         if not identity:
             raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
         reporter.note(f"decrypting {name}")
-        decrypted = spool.part("decrypted")
+        decrypted = spool.part_path("decrypted")
         decrypt(source, decrypted, Path(identity), name)
-        if is_plain(str(decrypted)):
+        if is_readable_in_place(str(decrypted)):
             return decrypted
         source = decrypted
     reporter.note(f"decompressing {name}")
@@ -164,7 +180,7 @@ def _absolute_address(location: Location) -> str:
     return str(Path(str(location)).absolute())
 
 
-def master_of(location: OnHost, cluster: Cluster | None) -> Remote:
+def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote:
     """Return the connection to the master that has the file. Raises OrchestratorError."""
     if cluster is None:
         raise UsageError(f"{location} is on a host: name the inventory with -i; for a local file, write ./NAME")
@@ -176,7 +192,7 @@ def master_of(location: OnHost, cluster: Cluster | None) -> Remote:
         )
     remote = cluster.remotes.get(location.host)
     if remote is None:
-        cluster.refuse_silent_masters()
+        cluster.require_masters_connected()
         raise OrchestratorError(f"{location.host} does not answer", suggest_command("check"))
     return remote
 
@@ -186,7 +202,7 @@ def private_spool_for(location: Location) -> contextlib.AbstractContextManager[S
 
     Raises UsageError if the file is not a snapshot.
     """
-    return contextlib.nullcontext() if in_place(location) else private_spool()
+    return contextlib.nullcontext() if readable_in_place(location) else private_spool()
 
 
 def private_spool() -> contextlib.AbstractContextManager[Spool]:
@@ -197,16 +213,16 @@ def private_spool() -> contextlib.AbstractContextManager[Spool]:
     """
     tmpdir = os.environ.get("TMPDIR")
     parent = Path(tmpdir) / "orchestrator" if tmpdir else platformdirs.user_cache_path("orchestrator")
-    return passing_spool(parent)
+    return temporary_spool(parent)
 
 
-def _open_object_storage(location: Objects) -> ObjectFiles:
+def _open_object_storage(location: ObjectStoreLocation) -> ObjectStoreFiles:
     try:
-        from orchestrator.adapters.stores.objects import ObjectFiles
+        from orchestrator.adapters.stores.objects import ObjectStoreFiles
     except ModuleNotFoundError as error:
         raise UsageError(
             f"{location.scheme}:// needs a library that is not installed: {error.name}; "
             "without pipx: pip install obstore",
             suggest_external("pipx", "inject", "etcd-orchestrator", "obstore"),
         ) from error
-    return ObjectFiles(location)
+    return ObjectStoreFiles(location)

@@ -6,19 +6,19 @@ import asyncio
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
-from orchestrator.core.backups.schedules import paths_of
-from orchestrator.core.plans.steps import look
+from orchestrator.core.backups.schedules import schedule_file_paths
+from orchestrator.core.plans.steps import query_script
 from orchestrator.formats import FormatError
 
 
-async def look_at_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
+async def query_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
     """Query every master for its schedule and backups.
 
     Return the schedules by master, and the reason for each master whose schedule could not be read.
     """
-    masters = [host for host in cluster.inventory.masters if host.name in cluster.opened.hosts]
-    files = {host.name: tuple(paths_of(host, cluster.inventory.cluster).values()) for host in masters}
-    scripts = {name: look("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
+    masters = [host for host in cluster.inventory.masters if host.name in cluster.connections.hosts]
+    files = {host.name: tuple(schedule_file_paths(host, cluster.inventory.cluster).values()) for host in masters}
+    scripts = {name: query_script("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
     outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
     schedules, failures = dict[str, MasterSchedule](), dict[str, str]()
     for host, output in zip(masters, outputs, strict=True):

@@ -1,6 +1,8 @@
 """Stored backups: their names and metadata, which one is the newest, and which old ones to remove.
 
 This module also chooses the members from which a new backup is taken.
+
+Check that the newest backup of a cluster matches its metadata.
 """
 
 from __future__ import annotations
@@ -13,30 +15,30 @@ from itertools import pairwise
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.text import printable
-from orchestrator.core.timeouts import AHEAD_S
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
-from orchestrator.parse_limit import WEIGHT_MAX, model_weight
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
 
-ENDING, FACTS_ENDING, SECRETS_ENDING = ".db", ".json", ".secrets.tar.age"
+SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
-MOST_FACTS_BYTES = 1 << 20
+MAX_METADATA_BYTES = 1 << 20
 """A larger metadata file was not written by the orchestrator, and is not read to its end."""
 _MAX_GAP_S = 100 * 86400
 _DAY_S = 24 * 60 * 60
 
 
-class FileFacts(Frozen):
+class FileFingerprint(Frozen):
     """The size and the sha256 of a whole file, which a script can determine without reading the database's pages."""
 
     size_bytes: int
     sha256: str
 
 
-class PackedFile(FileFacts):
+class EncodedFile(FileFingerprint):
     """A backup file that is compressed or encrypted. ``ending`` follows `.db` in its name, as in `.zst.age`."""
 
     ending: str
@@ -64,7 +66,7 @@ class _CommonMetadata(Frozen):
     shared_files: dict[str, str]
     encryption_keys: tuple[str, ...]
     has_quorum: bool = True
-    packed: PackedFile | None = None
+    packed: EncodedFile | None = None
 
 
 class BackupMetadata(_CommonMetadata):
@@ -73,24 +75,24 @@ class BackupMetadata(_CommonMetadata):
     snapshot: SnapshotFacts
 
     @property
-    def file(self) -> SnapshotFacts | FileFacts:
+    def file(self) -> SnapshotFacts | FileFingerprint:
         """The size and sha256 of the stored file."""
         return self.packed or self.snapshot
 
     @property
-    def ending(self) -> str:
+    def suffix(self) -> str:
         """The suffix that follows the backup's name in its file name, such as `.db.zst`."""
-        return f"{ENDING}{self.packed.ending if self.packed else ''}"
+        return f"{SNAPSHOT_SUFFIX}{self.packed.ending if self.packed else ''}"
 
 
-class ScheduledFacts(_CommonMetadata):
+class ScheduledBackupMetadata(_CommonMetadata):
     """The metadata of a scheduled backup, which a master writes with ``templates/units/facts.sh``."""
 
-    snapshot: FileFacts
+    snapshot: FileFingerprint
     kube_system_uid: str = ""
 
     @property
-    def file(self) -> FileFacts:
+    def file(self) -> FileFingerprint:
         """The size and sha256 of the stored file."""
         return self.packed or self.snapshot
 
@@ -111,57 +113,57 @@ class StoredBackup:
     good: bool
     file: str = ""
     size_bytes: int = 0
-    facts: BackupMetadata | ScheduledFacts | None = None
-    unreadable: str = ""
+    metadata: BackupMetadata | ScheduledBackupMetadata | None = None
+    metadata_error: str = ""
 
     @property
     def fault(self) -> str:
         """Why the backup is not good, or an empty string if it is good."""
         if self.good:
             return ""
-        if self.facts:
-            return f"it has {self.size_bytes:,} bytes, but was stored with {self.facts.file.size_bytes:,}"
-        return f"its metadata file is {self.unreadable or 'missing'}"
+        if self.metadata:
+            return f"it has {self.size_bytes:,} bytes, but was stored with {self.metadata.file.size_bytes:,}"
+        return f"its metadata file is {self.metadata_error or 'missing'}"
 
 
-def facts_text(metadata: BackupMetadata | ScheduledFacts) -> str:
+def format_metadata(metadata: BackupMetadata | ScheduledBackupMetadata) -> str:
     """Return the content of a backup's metadata file."""
     return canonical_json(metadata) + "\n"
 
 
-def read_facts(text: bytes) -> BackupMetadata | ScheduledFacts:
+def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadata:
     """Parse the metadata file of a backup that `backup` or a schedule has taken. Raises FormatError."""
-    if model_weight(text) > WEIGHT_MAX:
+    if estimate_model_memory(text) > MAX_PARSE_MEMORY_BYTES:
         raise FormatError("too large")
     document = load_stored(text, newest=1)
     snapshot = document.get("snapshot")
     if isinstance(snapshot, dict) and "revision" in snapshot:
         return validate_stored(BackupMetadata, document)
-    return validate_stored(ScheduledFacts, document)
+    return validate_stored(ScheduledBackupMetadata, document)
 
 
-def name_in(path: str) -> str:
+def strip_backup_suffix(path: str) -> str:
     """Return the path without its backup suffixes, or an empty string if it is not the path of a backup."""
     match = _BACKUP_FILE.fullmatch(path)
     return match["name"] if match else ""
 
 
-def beside(path: str) -> str:
+def metadata_path_for(path: str) -> str:
     """Return the path of a backup's metadata file, or an empty string if ``path`` is not the path of a backup."""
-    name = name_in(path)
-    return f"{name}{FACTS_ENDING}" if name else ""
+    name = strip_backup_suffix(path)
+    return f"{name}{METADATA_SUFFIX}" if name else ""
 
 
-def files_of(file: str) -> tuple[str, ...]:
+def backup_file_names(file: str) -> tuple[str, ...]:
     """Return the names of all files that belong to a backup: the snapshot, its metadata and its secrets archive."""
-    return file, beside(file), f"{name_in(file)}{SECRETS_ENDING}"
+    return file, metadata_path_for(file), f"{strip_backup_suffix(file)}{SECRETS_SUFFIX}"
 
 
-def kept(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
+def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
     """Describe a stored backup from its file name, its size and the content of its metadata file."""
-    metadata, metadata_error, name = None, "", name_in(file)
+    metadata, metadata_error, name = None, "", strip_backup_suffix(file)
     try:
-        metadata = read_facts(metadata_text) if metadata_text.strip() else None
+        metadata = read_backup_metadata(metadata_text) if metadata_text.strip() else None
     except FormatError as error:
         metadata_error = printable(str(error))
     taken_at_s = _timestamp(name[-len("20261123t030000z") :]) or (
@@ -171,15 +173,15 @@ def kept(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
     return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
 
 
-def belongs(file: str, cluster: str) -> bool:
+def is_backup_of(file: str, cluster: str) -> bool:
     """Return whether the file is named like a backup of this cluster, or of any cluster if ``cluster`` is empty."""
-    name = name_in(file)
+    name = strip_backup_suffix(file)
     if not cluster:
         return bool(name)
     return name.startswith(f"{cluster}-") and _timestamp(name.removeprefix(f"{cluster}-")) is not None
 
 
-def name_of(cluster: str, at_utc: str) -> str:
+def make_backup_name(cluster: str, at_utc: str) -> str:
     """Return the name for a new backup, such as `prod-1-20261123t030000z`. These names sort by time."""
     return f"{cluster}-{at_utc.replace('-', '').replace(':', '').lower()}"
 
@@ -200,12 +202,12 @@ def lone_snapshot(backups: Iterable[StoredBackup]) -> StoredBackup | None:
     qualify, because it is an incomplete backup.
     """
     match tuple(backups):
-        case (StoredBackup(facts=None, taken_at_s=0.0) as lone,):
+        case (StoredBackup(metadata=None, taken_at_s=0.0) as lone,):
             return lone
     return None
 
 
-def newest_of(
+def newest_good_backup(
     backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
 ) -> StoredBackup:
     """Return the newest good backup of a cluster.
@@ -217,24 +219,24 @@ def newest_of(
     metadata, or if a backup is dated in the future, because either clock may be the wrong one.
     """
     backups = tuple(backups)
-    good = [backup for backup in backups if backup.good and backup.facts and backup.facts.cluster == cluster]
+    good = [backup for backup in backups if backup.good and backup.metadata and backup.metadata.cluster == cluster]
     newest = max(good, key=lambda backup: backup.taken_at_s, default=None)
-    faulty = passed_over(backups, newest)
+    faulty = newer_faulty_backups(backups, newest)
     if newest is None:
         reasons = "".join(f"; {backup.file}: {backup.fault}" for backup in faulty[:3])
         raise UsageError(f"no good backup of {cluster} in {location}{reasons}", list_command)
-    if unreadable := next((backup for backup in faulty if backup.unreadable), None):
+    if unreadable := next((backup for backup in faulty if backup.metadata_error), None):
         raise RefusedError(
             f"{unreadable.file} in {location} is newer than {newest.file}, but {unreadable.fault}; "
             "name the file that you want",
             list_command,
         )
-    if newest.taken_at_s > now_s + AHEAD_S:
+    if newest.taken_at_s > now_s + MAX_CLOCK_AHEAD_S:
         raise RefusedError(
             f"{newest.file} in {location} is dated in the future: set this machine's clock, or move that backup away",
             list_command,
         )
-    if other := next((backup for backup in good if _from_different_clusters(backup.facts, newest.facts)), None):
+    if other := next((backup for backup in good if _from_different_clusters(backup.metadata, newest.metadata)), None):
         raise UsageError(
             f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; name the file",
             list_command,
@@ -242,7 +244,7 @@ def newest_of(
     return newest
 
 
-def passed_over(backups: Iterable[StoredBackup], chosen: StoredBackup | None) -> tuple[StoredBackup, ...]:
+def newer_faulty_backups(backups: Iterable[StoredBackup], chosen: StoredBackup | None) -> tuple[StoredBackup, ...]:
     """Return the faulty backups that are at least as new as the chosen one, newest first."""
     since_s = chosen.taken_at_s if chosen else 0
     faulty = (backup for backup in backups if not backup.good and backup.taken_at_s >= since_s)
@@ -250,7 +252,7 @@ def passed_over(backups: Iterable[StoredBackup], chosen: StoredBackup | None) ->
 
 
 def _from_different_clusters(
-    one: BackupMetadata | ScheduledFacts | None, other: BackupMetadata | ScheduledFacts | None
+    one: BackupMetadata | ScheduledBackupMetadata | None, other: BackupMetadata | ScheduledBackupMetadata | None
 ) -> bool:
     """Return whether two backups are certainly from different clusters.
 
@@ -268,8 +270,8 @@ def _from_different_clusters(
     return len(files) == 2 and not files[0] & files[1]
 
 
-def to_remove(
-    backups: Iterable[StoredBackup], *, most: int | None, days: float | None, now_s: float
+def backups_to_remove(
+    backups: Iterable[StoredBackup], *, max_count: int | None, max_age_days: float | None, now_s: float
 ) -> tuple[str, ...]:
     """Return the names of the backups that exceed ``max_count`` or are older than ``max_age_days``.
 
@@ -290,16 +292,18 @@ def to_remove(
         key=lambda backup: backup.taken_at_s,
         reverse=True,
     )
-    good = [backup for backup in good if not _from_different_clusters(backup.facts, good[0].facts)]
-    too_many = good[most:] if most is not None else []
+    good = [backup for backup in good if not _from_different_clusters(backup.metadata, good[0].metadata)]
+    too_many = good[max_count:] if max_count is not None else []
     gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
     since_gap = good[: next((index for index, gap_s in enumerate(gaps_s, 1) if gap_s > _MAX_GAP_S), None)]
-    too_old = [backup for backup in since_gap if days is not None and now_s - backup.taken_at_s > days * _DAY_S]
+    too_old = [
+        backup for backup in since_gap if max_age_days is not None and now_s - backup.taken_at_s > max_age_days * _DAY_S
+    ]
     names = {backup.name for backup in (*too_many, *too_old)} - {backup.name for backup in good[:1]}
     return tuple(sorted(names))
 
 
-def members_to_ask(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
+def backup_candidates(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
     """Return the masters from which a backup can be taken, highest revision first.
 
     These are the masters whose members have a quorum. If none has, they are all masters whose members respond, because
@@ -330,3 +334,33 @@ def describe_backup(
         encryption_keys=facts.member.trust.encryption_keys or (),
         has_quorum=facts.member.has_quorum,
     )
+
+
+def require_newest_good(
+    backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
+) -> StoredBackup:
+    """Return the newest backup like ``newest_good_backup``, but raise RefusedError if that backup is not good.
+
+    A restore falls back to an older backup, whereas a check of the backups must report the problem.
+    """
+    candidates = [backup for backup in backups if not backup.metadata or backup.metadata.cluster == cluster]
+    newest = max(candidates, key=lambda backup: (backup.taken_at_s, not backup.good), default=None)
+    if newest and not newest.good:
+        raise RefusedError(
+            f"the newest backup is incomplete: {newest.file} in {location}: {newest.fault}", list_command
+        )
+    return newest_good_backup(candidates, cluster, location, list_command, now_s)
+
+
+def snapshot_mismatch_error(backup: StoredBackup, address: str, sha256: str) -> RefusedError | None:
+    """Return an error if the sha256 of the decrypted, uncompressed snapshot differs from the backup's metadata."""
+    return _mismatch_error(address) if backup.metadata and backup.metadata.snapshot.sha256 != sha256 else None
+
+
+def stored_file_mismatch_error(backup: StoredBackup, address: str, sha256: str) -> RefusedError | None:
+    """Return an error if the sha256 of the stored, possibly compressed or encrypted file differs from the metadata."""
+    return _mismatch_error(address) if backup.metadata and backup.metadata.file.sha256 != sha256 else None
+
+
+def _mismatch_error(address: str) -> RefusedError:
+    return RefusedError(f"{address} is not the file that was stored: its metadata file records a different sha256")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-CHECKSUM_ENDING = ".sha256"
-MOST_CHECKSUM_BYTES = 1 << 20
+CHECKSUM_SUFFIX = ".sha256"
+MAX_CHECKSUM_BYTES = 1 << 20
 _SUM = r"(?P<sum>[0-9a-f]{64})"
 _LINE_FORMATS = (
     re.compile(rf"\\?{_SUM}(?:\s+\*?(?P<path>.*))?", re.IGNORECASE),
@@ -13,7 +13,7 @@ _LINE_FORMATS = (
 )
 
 
-def recorded_sums(text: str, name: str) -> frozenset[str]:
+def recorded_checksums(text: str, name: str) -> frozenset[str]:
     """Return the checksums that a checksum file records for the file ``name``.
 
     If there is only one checksum, it applies regardless of its file name, because both files may have been renamed.

@@ -10,7 +10,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 @dataclass(frozen=True, slots=True)
-class Common:
+class ComparisonPoint:
     """The point in etcd's history at which the snapshots are compared.
 
     Attributes:
@@ -23,7 +23,7 @@ class Common:
 
 
 @dataclass(frozen=True, slots=True)
-class Content:
+class SnapshotDigest:
     """The cluster id and the hash of one master's snapshot.
 
     ``hash_kv`` is computed at the common revision. It is None if the snapshots have no revision in common.
@@ -35,7 +35,7 @@ class Content:
 
 
 @dataclass(frozen=True, slots=True)
-class SameContent:
+class ConsistencyResult:
     """The result of comparing the masters' snapshots.
 
     Attributes:
@@ -56,7 +56,7 @@ class SameContent:
         return self.revision is not None and not self.differing and not self.missing
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """A sentence that says what was compared and with what result."""
         if self.revision is None:
             compared = "cluster ids only: one was compacted past the last revision of another"
@@ -68,14 +68,16 @@ class SameContent:
         return f"{compared}: {'; '.join(verdict) or 'nothing to compare with'}"
 
 
-def common_of(snapshots: Sequence[SnapshotFacts]) -> Common | None:
+def find_comparison_point(snapshots: Sequence[SnapshotFacts]) -> ComparisonPoint | None:
     """Return the point at which to compare the snapshots, or None if they have no revision in common."""
     revision = min(snapshot.revision for snapshot in snapshots)
     compacted = max(snapshot.compacted_revision for snapshot in snapshots)
-    return Common(revision, compacted) if compacted <= revision else None
+    return ComparisonPoint(revision, compacted) if compacted <= revision else None
 
 
-def compare(contents: Sequence[Content], common: Common | None, masters: Sequence[str]) -> SameContent:
+def compare_snapshots(
+    contents: Sequence[SnapshotDigest], common: ComparisonPoint | None, masters: Sequence[str]
+) -> ConsistencyResult:
     """Compare the masters' snapshots. ``masters`` names all masters, including those without a snapshot.
 
     ``contents`` must be ordered with the most trusted master first. If two groups of agreeing masters have the same
@@ -93,7 +95,7 @@ def compare(contents: Sequence[Content], common: Common | None, masters: Sequenc
         elif content.hash_kv != hash_kv:
             differing[content.host] = f"HashKV {content.hash_kv}, not {hash_kv}"
     present = {content.host for content in contents}
-    return SameContent(
+    return ConsistencyResult(
         revision=common.revision if common else None,
         equal=tuple(host for host in masters if host in groups[majority]),
         differing=differing,

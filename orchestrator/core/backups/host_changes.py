@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
-from orchestrator.core.backups.host_files import About, HostFile, Kind
+from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 from orchestrator.core.text import join_names, pluralize, printable
 
 _KINDS = {
-    "regular file": Kind.FILE,
-    "regular empty file": Kind.FILE,
-    "directory": Kind.FOLDER,
-    "symbolic link": Kind.LINK,
+    "regular file": FileKind.FILE,
+    "regular empty file": FileKind.FILE,
+    "directory": FileKind.DIRECTORY,
+    "symbolic link": FileKind.LINK,
 }
 
 
@@ -28,7 +28,7 @@ class FileState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ExistingPath:
     """A path that exists on a host.
 
     Attributes:
@@ -38,7 +38,7 @@ class Found:
         content: The sha256 of a file, or the target of a link.
     """
 
-    kind: Kind | None
+    kind: FileKind | None
     mode: int
     owners: tuple[frozenset[str], frozenset[str]]
     label: str
@@ -46,7 +46,7 @@ class Found:
 
 
 @dataclass(frozen=True, slots=True)
-class HostState:
+class HostPaths:
     """What a host reports about the archive's paths.
 
     Attributes:
@@ -54,13 +54,13 @@ class HostState:
         missing_owners: The archive's users and groups that do not exist on the host.
     """
 
-    found: Mapping[str, Found]
-    lacks: tuple[str, ...] = ()
+    existing: Mapping[str, ExistingPath]
+    missing_owners: tuple[str, ...] = ()
 
 
-def parse_state(text: str) -> HostState:
+def parse_host_paths(text: str) -> HostPaths:
     """Parse the output of `observe/files.sh`. A line that cannot be read counts as a missing path."""
-    existing, missing_owners = dict[str, Found](), list[str]()
+    existing, missing_owners = dict[str, ExistingPath](), list[str]()
     for line in text.splitlines():
         match line.split("\t"):
             case ["user" | "group" as owner_kind, name]:
@@ -69,28 +69,28 @@ def parse_state(text: str) -> HostState:
                 mode, user, uid, group, gid = fields
                 owners = frozenset((user, uid)), frozenset((group, gid))
                 bits = int(mode, 8) if mode.isdecimal() and not set(mode) & set("89") else -1
-                existing[path] = Found(_KINDS.get(kind), bits, owners, label, content)
-    return HostState(existing, tuple(missing_owners))
+                existing[path] = ExistingPath(_KINDS.get(kind), bits, owners, label, content)
+    return HostPaths(existing, tuple(missing_owners))
 
 
-def compare(files: Sequence[HostFile], state: HostState) -> dict[str, FileState]:
+def compare_with_host(files: Sequence[HostFile], state: HostPaths) -> dict[str, FileState]:
     """Return the state of each archived path on a host.
 
     A directory only has to exist; its content is not compared, because other software may keep files there.
     """
-    return {file.path: _file_state(file, state.found.get(file.path)) for file in files}
+    return {file.path: _file_state(file, state.existing.get(file.path)) for file in files}
 
 
-def _file_state(file: HostFile, existing: Found | None) -> FileState:
+def _file_state(file: HostFile, existing: ExistingPath | None) -> FileState:
     if existing is None:
         return FileState.MISSING
-    if file.kind is Kind.FOLDER:
-        return FileState.SAME if existing.kind is Kind.FOLDER else FileState.DIFFERENT
+    if file.kind is FileKind.DIRECTORY:
+        return FileState.SAME if existing.kind is FileKind.DIRECTORY else FileState.DIFFERENT
     owners = file.user or str(file.uid), file.group or str(file.gid)
-    content = file.target if file.kind is Kind.LINK else sha256(file.content).hexdigest()
+    content = file.target if file.kind is FileKind.LINK else sha256(file.content).hexdigest()
     is_same = (
         existing.kind is file.kind
-        and (file.kind is Kind.LINK or existing.mode == file.mode)
+        and (file.kind is FileKind.LINK or existing.mode == file.mode)
         and all(owner in names for owner, names in zip(owners, existing.owners, strict=True))
         and (not file.label or existing.label in ("", "?", file.label))
         and existing.content == content
@@ -98,25 +98,25 @@ def _file_state(file: HostFile, existing: Found | None) -> FileState:
     return FileState.SAME if is_same else FileState.DIFFERENT
 
 
-def foreign_file(metadata: About, state: HostState) -> str:
+def find_foreign_file(metadata: ArchiveMetadata, state: HostPaths) -> str:
     """Return the path of a file that shows that the host belongs to another cluster, or an empty string.
 
     All masters of a cluster share their CAs and keys, and these are never all replaced at once. A host therefore
     belongs to another cluster if it has such files and none of them matches the archive.
     """
-    on_host = {path: state.found[path].content for path in metadata.shared_files if path in state.found}
+    on_host = {path: state.existing[path].content for path in metadata.shared_files if path in state.existing}
     if not on_host or set(on_host.values()) & set(metadata.shared_files.values()):
         return ""
     return min(on_host)
 
 
-def in_the_way(files: Sequence[HostFile], state: HostState) -> str:
+def find_directory_conflict(files: Sequence[HostFile], state: HostPaths) -> str:
     """Return a path that is a directory in the archive but not on the host, or an empty string if there is none."""
-    directories = (file.path for file in files if file.kind is Kind.FOLDER and file.path in state.found)
-    return next((path for path in directories if state.found[path].kind is not Kind.FOLDER), "")
+    directories = (file.path for file in files if file.kind is FileKind.DIRECTORY and file.path in state.existing)
+    return next((path for path in directories if state.existing[path].kind is not FileKind.DIRECTORY), "")
 
 
-def change_rows(
+def file_state_rows(
     states: Mapping[str, Mapping[str, FileState]], not_archived: Sequence[str]
 ) -> Iterator[tuple[str, ...]]:
     """Yield a table of the missing and different paths with their masters. Unchanged paths are only counted.
@@ -135,12 +135,12 @@ def change_rows(
     yield from (("unknown", "not in the archive", host) for host in not_archived)
 
 
-def changed(states: Mapping[str, FileState]) -> tuple[str, ...]:
+def paths_to_write(states: Mapping[str, FileState]) -> tuple[str, ...]:
     """Return the paths that must be written, each directory before its content."""
     return tuple(sorted(path for path, state in states.items() if state is not FileState.SAME))
 
 
-def folder_of(address: str) -> str:
+def archive_directory(address: str) -> str:
     """Return the directory of an archive, as a value for `--snapshot`.
 
     That value selects the newest backup in the directory, which is the one that belongs to the archive.

@@ -11,17 +11,17 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.text import printable
 from orchestrator.frozen import Frozen
 
-ABOUT = "archive.json"
+ARCHIVE_METADATA_FILE = "archive.json"
 """The name of the archive's first file, which holds its metadata."""
-BYTES_MAX = 32 << 20
+MAX_HOST_FILES_BYTES = 32 << 20
 """The size limit for one master's files. It is a hundred times their size in a large cluster."""
 
 
-class Kind(StrEnum):
+class FileKind(StrEnum):
     """The types of entry that an archive can contain."""
 
     FILE = "file"
-    FOLDER = "folder"
+    DIRECTORY = "folder"
     LINK = "link"
 
 
@@ -37,7 +37,7 @@ class HostFile:
     """
 
     path: str
-    kind: Kind
+    kind: FileKind
     mode: int
     uid: int = 0
     gid: int = 0
@@ -49,7 +49,7 @@ class HostFile:
     content: bytes = field(default=b"", repr=False)
 
 
-class About(Frozen):
+class ArchiveMetadata(Frozen):
     """The metadata of an archive.
 
     Attributes:
@@ -65,7 +65,7 @@ class About(Frozen):
 
 
 @dataclass(frozen=True, slots=True)
-class Archived:
+class StoredArchive:
     """An archive that was stored.
 
     Attributes:
@@ -80,13 +80,15 @@ class Archived:
     failed: Mapping[str, str]
 
 
-def about(cluster: str, at_utc: str, hosts: Iterable[HostFacts], requested: Mapping[str, tuple[str, ...]]) -> About:
+def describe_archive(
+    cluster: str, at_utc: str, hosts: Iterable[HostFacts], requested: Mapping[str, tuple[str, ...]]
+) -> ArchiveMetadata:
     """Build the metadata for an archive of these hosts. ``requested`` lists the paths to archive, by host."""
     shared = {path: digest for facts in hosts for path, digest in facts.member.trust.files.items()}
-    return About(cluster=cluster, taken_at_utc=at_utc, folders=dict(requested), shared_files=shared)
+    return ArchiveMetadata(cluster=cluster, taken_at_utc=at_utc, folders=dict(requested), shared_files=shared)
 
 
-def faults(files: Sequence[HostFile], roots: Sequence[str]) -> Iterator[str]:
+def find_unsafe_paths(files: Sequence[HostFile], roots: Sequence[str]) -> Iterator[str]:
     """Yield the reasons why a host's files are unsafe to archive or to write back.
 
     Every path must be unique and normalized, and no path or link may lead outside the requested paths in ``roots``.
@@ -99,9 +101,9 @@ def faults(files: Sequence[HostFile], roots: Sequence[str]) -> Iterator[str]:
             yield f"invalid path {file.path!r}"
         elif not _is_within(file.path, roots):
             yield f"{file.path} is outside the requested paths"
-        elif kinds.get(posixpath.dirname(file.path), Kind.FOLDER) is not Kind.FOLDER:
+        elif kinds.get(posixpath.dirname(file.path), FileKind.DIRECTORY) is not FileKind.DIRECTORY:
             yield f"{file.path} is below a file or link"
-        elif file.kind is Kind.LINK and not _is_within(_link_target(file), roots):
+        elif file.kind is FileKind.LINK and not _is_within(_link_target(file), roots):
             yield f"{file.path} is a link to {printable(file.target)}, which is not part of the archive"
 
 

@@ -9,7 +9,7 @@ from typing import Literal
 
 from orchestrator.core.model.document import Document
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize
-from orchestrator.etcd.details import Bump, Details
+from orchestrator.etcd.details import Bump, SnapshotStats
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.verify import Trailer, Verification
@@ -19,7 +19,7 @@ from orchestrator.kubernetes.contents import Contents
 Lines = tuple[tuple[str, str], ...]
 
 
-class Ids(Frozen):
+class PredictedIds(Frozen):
     """The cluster and member ids after a restore with this token, by etcdutl or by an agent that uses etcdutl."""
 
     token: str
@@ -27,7 +27,7 @@ class Ids(Frozen):
     members: dict[str, str]  # name -> id
 
 
-class SnapshotDetails(Details):
+class SnapshotDetails(SnapshotStats):
     """Further statistics of a snapshot file. The two version fields are repeated from `snapshot`."""
 
     storage_version: str | None
@@ -45,7 +45,7 @@ class Inspection(Document):
     snapshot: SnapshotFacts
     details: SnapshotDetails
     contents: Contents
-    ids: Ids | None = None
+    ids: PredictedIds | None = None
     bump: Bump | None = None
 
 
@@ -55,10 +55,10 @@ class VerificationDocument(Verification, Document):
     kind: Literal["verification"] = "verification"
 
 
-def ids_of(initial_cluster: dict[str, tuple[str, ...]], token: str) -> Ids:
+def ids_after_restore(initial_cluster: dict[str, tuple[str, ...]], token: str) -> PredictedIds:
     """Predict the ids that a restore with these members and this cluster token produces."""
     ids = predict_ids(initial_cluster, token)
-    return Ids(token=token, cluster=ids.cluster, members=dict(ids.members))
+    return PredictedIds(token=token, cluster=ids.cluster, members=dict(ids.members))
 
 
 def verification_json(verification: Verification) -> VerificationDocument:
@@ -69,7 +69,7 @@ def verification_json(verification: Verification) -> VerificationDocument:
 def verification_lines(verification: Verification) -> Lines:
     """Return labelled lines for the result of a verification: at most six, plus one for each reported damage."""
     trailers = {
-        Trailer.FITS: "matches the file",
+        Trailer.MATCHES: "matches the file",
         Trailer.ALTERED: "does NOT match: the file was altered after it was saved",
         Trailer.MISSING: "missing at the end (a copied member/snap/db?): the file cannot be proven intact",
     }
@@ -134,7 +134,7 @@ def _describe_versions(inspection: Inspection) -> str:
     return ", ".join(parts)
 
 
-def _describe_auth(details: Details) -> str:
+def _describe_auth(details: SnapshotStats) -> str:
     accounts = f"{pluralize(details.users, 'user')}, {pluralize(details.roles, 'role')}"
     return f"enabled, {accounts}" if details.auth_enabled else f"off{f', {accounts}' if details.users else ''}"
 

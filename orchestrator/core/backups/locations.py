@@ -8,13 +8,13 @@ from dataclasses import dataclass
 
 from orchestrator.errors import UsageError
 
-SCHEMES = ("s3", "gs", "az")
+OBJECT_STORE_SCHEMES = ("s3", "gs", "az")
 _LOGIN = re.compile(r"([^@:/\s]+@)?(\[[0-9A-Fa-f:.]+\]|[^@:/\s\[\]-][^@:/\s\[\]]*)(:[0-9]{1,5})?")
 _ON_HOST = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<path>/.*)")
 
 
 @dataclass(frozen=True, slots=True)
-class Local:
+class LocalLocation:
     """A path on this laptop."""
 
     path: str
@@ -22,13 +22,13 @@ class Local:
     def __str__(self) -> str:
         return self.path
 
-    def child(self, name: str) -> Local:
+    def child(self, name: str) -> LocalLocation:
         """Return the location of ``name`` in this directory."""
-        return Local(posixpath.join(self.path, name))
+        return LocalLocation(posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
-class OnHost:
+class HostLocation:
     """A path on a host of the inventory. A plan that uses this file copies it from that host."""
 
     host: str
@@ -37,13 +37,13 @@ class OnHost:
     def __str__(self) -> str:
         return f"{self.host}:{self.path}"
 
-    def child(self, name: str) -> OnHost:
+    def child(self, name: str) -> HostLocation:
         """Return the location of ``name`` in this directory."""
-        return OnHost(self.host, posixpath.join(self.path, name))
+        return HostLocation(self.host, posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
-class Sftp:
+class SftpLocation:
     """A path on an SFTP server.
 
     ``login`` has the form `[USER@]HOST[:PORT]`. A path that starts with `~/` is in the user's home directory.
@@ -55,13 +55,13 @@ class Sftp:
     def __str__(self) -> str:
         return f"sftp://{self.login}/{self.path.removeprefix('/')}"
 
-    def child(self, name: str) -> Sftp:
+    def child(self, name: str) -> SftpLocation:
         """Return the location of ``name`` in this directory."""
-        return Sftp(self.login, posixpath.join(self.path, name))
+        return SftpLocation(self.login, posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
-class Objects:
+class ObjectStoreLocation:
     """An object, or a prefix of objects, in a bucket or an Azure container. ``key`` does not start with `/`."""
 
     scheme: str
@@ -71,37 +71,37 @@ class Objects:
     def __str__(self) -> str:
         return f"{self.scheme}://{self.bucket}/{self.key}"
 
-    def child(self, name: str) -> Objects:
+    def child(self, name: str) -> ObjectStoreLocation:
         """Return the location of ``name`` under this prefix."""
-        return Objects(self.scheme, self.bucket, posixpath.join(self.key, name))
+        return ObjectStoreLocation(self.scheme, self.bucket, posixpath.join(self.key, name))
 
 
-Destination = Local | Sftp | Objects
-Location = Destination | OnHost
+Destination = LocalLocation | SftpLocation | ObjectStoreLocation
+Location = Destination | HostLocation
 
 
 @dataclass(frozen=True, slots=True)
-class Folder:
+class NewestInDirectory:
     """A request for the cluster's newest good backup in a directory."""
 
-    place: Location
+    location: Location
 
 
 @dataclass(frozen=True, slots=True)
-class Latest:
+class LatestScheduled:
     """A request for the newest scheduled backup on the masters."""
 
 
 LATEST = "latest"
-IDENTITY = "ORCHESTRATOR_IDENTITY_FILE"
+IDENTITY_FILE_VARIABLE = "ORCHESTRATOR_IDENTITY_FILE"
 """The environment variable with the path of the secret keys that decrypt snapshots."""
 
 
-def parse_snapshot(text: str) -> Location | Folder | Latest:
+def parse_snapshot(text: str) -> Location | NewestInDirectory | LatestScheduled:
     """Parse the value of `--snapshot`: a file, a directory of backups (`…/`), or `latest`. Raises UsageError."""
     if text == LATEST:
-        return Latest()
-    return Folder(parse_location(text)) if text.endswith("/") else parse_location(text)
+        return LatestScheduled()
+    return NewestInDirectory(parse_location(text)) if text.endswith("/") else parse_location(text)
 
 
 def parse_location(text: str) -> Location:
@@ -112,10 +112,10 @@ def parse_location(text: str) -> Location:
     scheme, separator, rest = text.partition("://")
     if not separator:
         on_host = _ON_HOST.fullmatch(text)
-        return OnHost(on_host["host"], on_host["path"]) if on_host else Local(text)
+        return HostLocation(on_host["host"], on_host["path"]) if on_host else LocalLocation(text)
     authority, _, path = rest.partition("/")
-    if scheme not in ("sftp", *SCHEMES):
-        raise UsageError(f"unsupported scheme {scheme}:// (expected sftp://, {listed_schemes()}, or a path)")
+    if scheme not in ("sftp", *OBJECT_STORE_SCHEMES):
+        raise UsageError(f"unsupported scheme {scheme}:// (expected sftp://, {format_schemes()}, or a path)")
     user, at, _ = authority.rpartition("@")
     if ":" in user or (at and scheme != "sftp"):  # the error does not quote the address, which may hold a secret
         raise UsageError(
@@ -126,18 +126,18 @@ def parse_location(text: str) -> Location:
     if not authority:
         raise UsageError(f"{text} has no bucket")
     if scheme == "sftp":
-        return Sftp(authority, path if path.startswith("~/") else f"/{path}")
-    return Objects(scheme, authority, path.strip("/"))
+        return SftpLocation(authority, path if path.startswith("~/") else f"/{path}")
+    return ObjectStoreLocation(scheme, authority, path.strip("/"))
 
 
 def parse_destination(text: str) -> Destination:
     """Parse a destination for backups. Raises UsageError."""
     location = parse_location(text)
-    if isinstance(location, OnHost):
+    if isinstance(location, HostLocation):
         raise UsageError(f"{text}: a backup cannot be stored on a master; name a directory, sftp:// or s3://")
     return location
 
 
-def listed_schemes() -> str:
+def format_schemes() -> str:
     """Return the URL schemes of the supported object stores, for use in a message."""
-    return ", ".join(f"{scheme}://" for scheme in SCHEMES)
+    return ", ".join(f"{scheme}://" for scheme in OBJECT_STORE_SCHEMES)

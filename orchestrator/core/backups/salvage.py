@@ -12,22 +12,22 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata
+from orchestrator.core.hosts.compression import decompress_output
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.packed import unpack
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import format_size, format_utc, pluralize
 from orchestrator.errors import RefusedError
-from orchestrator.etcd.members import AnswerError
-from orchestrator.etcd.wal import LogEnd, WalError, commit_newest, read_log_end
+from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end
 
 _MAX_NAME_BYTES = 255
-LOG_BYTES_MAX = 72 << 20
+MAX_WAL_FILE_BYTES = 72 << 20
 """The largest expected WAL file: etcd starts a new file after 64 MB, and an entry has a few MB at most."""
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate:
+class SalvageCandidate:
     """A master with member data from which a snapshot could be salvaged.
 
     Attributes:
@@ -38,47 +38,47 @@ class Candidate:
     """
 
     host: str
-    log: str
-    end: LogEnd
+    wal_file: str
+    end: WalEnd
     written_s: int = 0
     sha256: str = ""
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The term and the index of the last entry, and the time of the last write, as text."""
         written = f", written {format_utc(self.written_s)}" if self.written_s else ""
         return f"term {self.end.term}, index {self.end.index}{written}"
 
 
-def look_at_log(etcd: EtcdConfig) -> Script:
+def wal_end_query(etcd: EtcdConfig) -> Script:
     """Return the query that reads the last file of a member's WAL."""
     values = {"wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
-    return Script(file="observe/log_end.sh", values=values, timeout_s=timeouts.KEYS_S)
+    return Script(file="observe/log_end.sh", values=values, timeout_s=timeouts.KEY_PAGE_S)
 
 
-def read_candidate(facts: HostFacts, stdout: bytes) -> Candidate:
+def read_candidate(facts: HostFacts, stdout: bytes) -> SalvageCandidate:
     """Parse the output of `observe/log_end.sh`. Raises WalError."""
     name = stdout[:_MAX_NAME_BYTES].partition(b"\n")[0]
     wal_file = name.decode("ascii", "replace")
     digest = hashlib.sha256()
 
     def hashed_chunks() -> Iterator[bytes]:
-        for chunk in unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX):
+        for chunk in decompress_output(memoryview(stdout)[len(name) + 1 :], 2 * MAX_WAL_FILE_BYTES):
             digest.update(chunk)
             yield chunk
 
     try:
-        end = read_log_end(wal_file, hashed_chunks())
-    except AnswerError as error:
+        end = read_wal_end(wal_file, hashed_chunks())
+    except ResponseError as error:
         raise WalError(f"its WAL was not received completely: {error}") from error
     if end.is_damaged:
         raise WalError(
             f"{wal_file} is damaged at byte {end.offset}, after index {end.index}; it may have had newer writes"
         )
-    return Candidate(facts.host, wal_file, end, facts.volume.data_written_s, digest.hexdigest())
+    return SalvageCandidate(facts.host, wal_file, end, facts.volume.data_written_s, digest.hexdigest())
 
 
-def by_length(candidates: Sequence[Candidate]) -> tuple[Candidate, ...]:
+def rank_candidates(candidates: Sequence[SalvageCandidate]) -> tuple[SalvageCandidate, ...]:
     """Sort the candidates as Raft would elect them: by the term of the last entry, then by its index, highest first.
 
     The first candidate's WAL has every write that reached a quorum ("In Search of an Understandable Consensus
@@ -97,23 +97,23 @@ def by_length(candidates: Sequence[Candidate]) -> tuple[Candidate, ...]:
     return tuple(sorted(candidates, key=lambda candidate: (candidate.end.term, candidate.end.index), reverse=True))
 
 
-def salvage_values(candidate: Candidate, etcd: EtcdConfig, binary: str) -> Mapping[str, str]:
+def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -> Mapping[str, str]:
     """Return the values for the script `backup/salvage.sh`."""
     return {
         "program": binary,
         "name": etcd.member,
         "member": etcd.member_path,
         "wal": etcd.wal_dir,
-        "log": candidate.log,
+        "log": candidate.wal_file,
         "sha256": candidate.sha256,
         "quota": str(etcd.quota_bytes),
         "offset": str(candidate.end.offset),
-        "record": b64encode(commit_newest(candidate.end)).decode(),
+        "record": b64encode(commit_frame(candidate.end)).decode(),
         "seconds": str(timeouts.COPY_S),
     }
 
 
-def may_be_missing(metadata: BackupMetadata) -> str:
+def describe_missing_writes(metadata: BackupMetadata) -> str:
     """Describe the writes that a snapshot may lack if it is a copy of a member's database without the WAL."""
     index = metadata.snapshot.consistent_index
     return (
@@ -125,7 +125,7 @@ def may_be_missing(metadata: BackupMetadata) -> str:
 def salvage_lines(
     path: str,
     metadata: BackupMetadata,
-    candidates: Sequence[Candidate],
+    candidates: Sequence[SalvageCandidate],
     failed: Mapping[str, str],
     unreachable: Mapping[str, str],
 ) -> tuple[tuple[str, str], ...]:
@@ -138,10 +138,10 @@ def salvage_lines(
     for candidate in candidates:
         taken = "taken: " if candidate.host == metadata.host else ""
         failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
-        lines.append((candidate.host, f"{taken}{candidate.words}{failure}"))
+        lines.append((candidate.host, f"{taken}{candidate.description}{failure}"))
     candidate_hosts = {candidate.host for candidate in candidates}
     if metadata.host in failed:
-        lines.append(("may be missing", may_be_missing(metadata)))
+        lines.append(("may be missing", describe_missing_writes(metadata)))
     lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
     lines += [(host, f"not read, and it may have newer writes: {reason}") for host, reason in unreachable.items()]
     return tuple(lines)

@@ -11,7 +11,7 @@ from enum import Enum, auto
 from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.text import format_duration, format_size, to_int
-from orchestrator.core.timeouts import AHEAD_S
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.formats import check_format
 from orchestrator.frozen import Frozen
 
@@ -81,7 +81,7 @@ class MasterSchedule:
     name: str = ""
     last_s: int | None = None
     last: str = ""
-    folder: str = ""
+    directory: str = ""
     verification: VerificationStatus | None = None
 
     @property
@@ -92,7 +92,7 @@ class MasterSchedule:
 
 def _age_s(at_s: int | None, now_s: int) -> int | None:
     """Return the age of a timestamp. A future time yields None, because it would look fresh until it arrives."""
-    return None if at_s is None or at_s > now_s + AHEAD_S else max(0, now_s - at_s)
+    return None if at_s is None or at_s > now_s + MAX_CLOCK_AHEAD_S else max(0, now_s - at_s)
 
 
 FACTS = {"observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since"}
@@ -121,7 +121,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
         name=name,
         last_s=last_s,
         last=last,
-        folder=facts.get("folder", "").strip(),
+        directory=facts.get("folder", "").strip(),
         verification=_read_verification(
             facts.get("verify_since", "").split(),
             facts.get("verify_good", "").split(),
@@ -191,18 +191,18 @@ class BackupStatus(Frozen):
         return self.outcome in (JobOutcome.SKIPPED, JobOutcome.FAILED)
 
     @property
-    def in_trouble(self) -> bool:
+    def has_problem(self) -> bool:
         """Whether the last backup or verification failed, a timer is not running, or a verification is overdue."""
         verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
-        return self.missed_backup or not self.timer_active or not verified or self.is_ahead
+        return self.missed_backup or not self.timer_active or not verified or self.is_future_dated
 
     @property
-    def is_ahead(self) -> bool:
+    def is_future_dated(self) -> bool:
         """Whether the last good backup is dated in the future."""
         return self.good_at_s is not None and self.age_s is None
 
 
-def statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
+def backup_statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
     """Return the status of each master that has a schedule or has attempted a scheduled backup."""
     return tuple(
         BackupStatus(
@@ -227,7 +227,7 @@ def status_lines(
     """Return a labelled line for each master that has a schedule, and for each unreachable master."""
     lines = []
     for status in master_statuses:
-        good = f"{status.name} is dated in the future" if status.is_ahead else "no good backup yet"
+        good = f"{status.name} is dated in the future" if status.is_future_dated else "no good backup yet"
         if status.age_s is not None:
             age, size = format_duration(status.age_s), format_size(status.size_bytes)
             good = f"{status.name}, {age} old, {size}, took {format_duration(status.took_s)}"
@@ -251,16 +251,16 @@ def _describe_verification(verification: VerificationStatus | None) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Nagios:
+class NagiosResult:
     """The output line and the exit code of a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN."""
 
     line: str
     code: int
 
 
-def nagios(
+def nagios_result(
     master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str], *, warn_after_s: int, critical_after_s: int
-) -> Nagios:
+) -> NagiosResult:
     """Return the Nagios result, based on the age of the newest good backup on any master.
 
     If one master has a problem while another has a fresh backup, the result is a warning.
@@ -269,12 +269,12 @@ def nagios(
     no_answer = f"no answer from {', '.join(unreachable)}"
     if not master_statuses:
         reason = f"{no_answer}; no schedule was found elsewhere" if unreachable else "no master has a schedule"
-        return Nagios(f"ETCD BACKUP UNKNOWN - {reason}", 3)
+        return NagiosResult(f"ETCD BACKUP UNKNOWN - {reason}", 3)
     if not ages:
         reason = f"{no_answer}; no other master has a good backup" if unreachable else "no master has a good backup"
-        return Nagios(f"ETCD BACKUP CRITICAL - {reason}", 2)
+        return NagiosResult(f"ETCD BACKUP CRITICAL - {reason}", 2)
     newest_age_s = min(ages)
-    problem_hosts = [status.host for status in master_statuses if status.in_trouble] + [
+    problem_hosts = [status.host for status in master_statuses if status.has_problem] + [
         f"{host} (no answer)" for host in unreachable
     ]
     if newest_age_s > critical_after_s:
@@ -290,10 +290,12 @@ def nagios(
     last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
     level = ("OK", "WARNING", "CRITICAL")[code]
     text = f"ETCD BACKUP {level} - newest good backup is {format_duration(newest_age_s)} old{last}{trouble}"
-    return Nagios(f"{text} | age={newest_age_s}s;{warn_after_s};{critical_after_s}", code)
+    return NagiosResult(f"{text} | age={newest_age_s}s;{warn_after_s};{critical_after_s}", code)
 
 
-def prometheus(cluster: str, master_statuses: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None) -> str:
+def prometheus_metrics(
+    cluster: str, master_statuses: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None
+) -> str:
     """Format the status as a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
 
     ``is_up`` says for every master whether its status could be read. The other metrics omit the masters that are down.

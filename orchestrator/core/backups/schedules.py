@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from jinja2 import DictLoader, Environment, StrictUndefined
 
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.etcd_tools import ToolPlace, best_tool
+from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.model.header import assignments
+from orchestrator.core.model.script_header import shell_assignments
 from orchestrator.errors import RefusedError, UsageError
 
 _UNIT_SECONDS = {"m": 60, "h": 3600, "d": 86400}
@@ -26,14 +26,14 @@ _WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
-UNITS = "units/"
+UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
 SCHEDULE_FORMAT = 1
 """The format number of a schedule's files and status files. The backup script states it; if it does not, it is 1."""
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class ScheduleSettings:
     """The settings of a backup schedule.
 
     Attributes:
@@ -48,8 +48,8 @@ class Terms:
     """
 
     period_s: int
-    on: int
-    folder: str
+    master_count: int
+    directory: str
     keep: int | None = None
     keep_days: int | None = None
     on_failure: str = ""
@@ -57,7 +57,7 @@ class Terms:
     verify_s: int = 0
 
     @property
-    def recipients(self) -> tuple[str, ...]:
+    def age_options(self) -> tuple[str, ...]:
         """The command-line options that make `age` encrypt to the keys in ``encrypt_to``."""
         return tuple(word for key in self.encrypt_to for word in ("-r", key))
 
@@ -89,28 +89,28 @@ def parse_unit(text: str) -> str:
     return unit
 
 
-def started_unit(unit: str, cluster: str) -> str:
+def on_failure_unit(unit: str, cluster: str) -> str:
     """Return the unit that `OnFailure=` starts: systemd instantiates a template with the failed unit's name."""
     return re.sub(r"^([^@]+@)(\.[a-z]+)$", rf"\g<1>orchestrator-backup-{cluster}\2", unit)
 
 
-def calendar(period_s: int, offset_s: int) -> str:
+def on_calendar(period_s: int, offset_s: int) -> str:
     """Return the systemd `OnCalendar=` value for a period, shifted by an offset within it (systemd.time(7))."""
     hours, minutes, seconds = offset_s // 3600, offset_s // 60 % 60, offset_s % 60
     if period_s < 3600:
         return f"*-*-* *:{minutes:02}/{period_s // 60}:{seconds:02}"
     if period_s == _WEEK_S:
-        return f"{_WEEKDAYS[offset_s // _DAY_S]} {calendar(_DAY_S, offset_s % _DAY_S)}"
+        return f"{_WEEKDAYS[offset_s // _DAY_S]} {on_calendar(_DAY_S, offset_s % _DAY_S)}"
     repeated = f"/{period_s // 3600}" if period_s < _DAY_S else ""
     return f"*-*-* {hours:02}{repeated}:{minutes:02}:{seconds:02}"
 
 
-def folder_of(cluster: str, directory: str) -> str:
+def backup_directory(cluster: str, directory: str) -> str:
     """Return the directory for a cluster's backups on its masters: ``directory``, or the default if that is empty."""
     return directory or f"/var/backups/etcd-{cluster}"
 
 
-def paths_of(host: Host, cluster: str) -> dict[str, str]:
+def schedule_file_paths(host: Host, cluster: str) -> dict[str, str]:
     """Return the path of each of a schedule's files on a host, keyed by the name of its template.
 
     These are the timers, their services and scripts, and a tmpfiles.d entry with which systemd removes leftovers after
@@ -127,59 +127,59 @@ def paths_of(host: Host, cluster: str) -> dict[str, str]:
     return paths
 
 
-def _work_directory(host: Host, cluster: str, settings: Terms) -> str:
+def _work_directory(host: Host, cluster: str, settings: ScheduleSettings) -> str:
     """Return the directory in which a snapshot is prepared before it becomes a backup.
 
     A snapshot that is not yet encrypted stays outside the backup directory, because others may be able to read that
     directory, for example on a file server.
     """
-    return f"{host.paths.state}/backup-{cluster}.work" if settings.encrypt_to else f"{settings.folder}/.work"
+    return f"{host.paths.state}/backup-{cluster}.work" if settings.encrypt_to else f"{settings.directory}/.work"
 
 
-def wanted(
+def render_schedule_files(
     inventory: Inventory,
     facts_by_host: Mapping[str, HostFacts],
     distro: Distro,
     scripts: Mapping[str, str],
     templates: Mapping[str, str],
-    settings: Terms,
+    settings: ScheduleSettings,
 ) -> dict[str, dict[str, str]]:
     """Render the schedule's files, and return their content by host and path.
 
     Masters that take no backups get no files.
     """
-    chosen = inventory.masters[: settings.on]
+    chosen = inventory.masters[: settings.master_count]
     files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
     for index, host in enumerate(chosen):
         cluster, facts, offset_s = inventory.cluster, facts_by_host[host.name], index * settings.period_s // len(chosen)
         snapshot_script = distro.take_snapshot(host, facts)
         values = _common_values(host, cluster, settings) | {
-            "calendar": calendar(settings.period_s, offset_s),
-            "values": assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
+            "calendar": on_calendar(settings.period_s, offset_s),
+            "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
             "take": scripts[snapshot_script.file],
-            "facts": assignments(_metadata_values(cluster, facts)),
+            "facts": shell_assignments(_metadata_values(cluster, facts)),
             "shared": shlex.join(_shared_file_arguments(facts)),
         }
         if settings.verify_s:
             values |= _verify_values(facts, settings, offset_s + index * settings.verify_s // len(chosen))
-        paths = paths_of(host, cluster).items()
+        paths = schedule_file_paths(host, cluster).items()
         files = {path: name for name, path in paths if settings.verify_s or not name.startswith("verify.")}
         files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
     return files_by_host
 
 
-def _common_values(host: Host, cluster: str, settings: Terms) -> dict[str, object]:
+def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict[str, object]:
     """Return the template values that all of a host's files share."""
-    paths = paths_of(host, cluster)
+    paths = schedule_file_paths(host, cluster)
     return {
         "format": SCHEDULE_FORMAT,
         "cluster": cluster,
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],
         "state": host.paths.state,
-        "folder": settings.folder,
+        "folder": settings.directory,
         "work": _work_directory(host, cluster, settings),
-        "recipients": shlex.join(settings.recipients),
+        "recipients": shlex.join(settings.age_options),
         "on_failure": settings.on_failure,
         "keep": "" if settings.keep is None else str(settings.keep),
         "days": "" if settings.keep_days is None else str(settings.keep_days),
@@ -187,20 +187,20 @@ def _common_values(host: Host, cluster: str, settings: Terms) -> dict[str, objec
     }
 
 
-def _verify_values(facts: HostFacts, settings: Terms, offset_s: int) -> dict[str, str]:
+def _verify_values(facts: HostFacts, settings: ScheduleSettings, offset_s: int) -> dict[str, str]:
     """Return the template values that say when a master verifies its backup, and with which etcd tool.
 
     The verification runs halfway between two backups. Raises RefusedError if the master has no suitable tool.
     """
     assert facts.member.config is not None
     # A timer does not start containers, so a tool that exists only in an image is of no use.
-    tools = (tool for tool in facts.member.tools if tool.place is not ToolPlace.IMAGE)
+    tools = (tool for tool in facts.member.tools if tool.place is not ToolLocation.IMAGE)
     tool = best_tool(tools, facts.member.version)
     if tool is None:
         raise RefusedError(f"{facts.host} cannot verify backups: neither the host nor etcd's container has etcdutl")
     tool_values = {"place": tool.place.value, "path": tool.path, "member": facts.member.config.member_path}
-    when = calendar(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
-    return {"verify_calendar": when, "tool": assignments(tool_values)}
+    when = on_calendar(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
+    return {"verify_calendar": when, "tool": shell_assignments(tool_values)}
 
 
 def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
@@ -221,10 +221,10 @@ def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object
     # Autoescaping is off, because these are unit files and shell scripts. Each value is either shell-quoted or comes
     # from the inventory, whose patterns allow no quotes.
     environment = Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701
-    return environment.get_template(f"{UNITS}{name}").render(values)
+    return environment.get_template(f"{UNIT_TEMPLATE_PREFIX}{name}").render(values)
 
 
-def diff(current: Mapping[str, str], desired: Mapping[str, str], host: str) -> tuple[str, ...]:
+def diff_schedule_files(current: Mapping[str, str], desired: Mapping[str, str], host: str) -> tuple[str, ...]:
     """Return the changes to a host's files as a unified diff. The result is empty if nothing changes."""
     lines: list[str] = []
     for path in sorted(current.keys() | desired.keys()):

@@ -9,31 +9,51 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.bump import blind_pods, bump
-from orchestrator.core.checks.clients import clients
-from orchestrator.core.checks.cluster import addresses_fit, clients_answered, enough_masters, left_out, policy
+from orchestrator.core.checks.bump import check_bump, check_stale_watches
+from orchestrator.core.checks.cluster import (
+    check_client_ports,
+    check_enough_masters,
+    check_left_out_masters,
+    check_peer_addresses,
+    check_policies,
+)
 from orchestrator.core.checks.encryption import check_encryption
-from orchestrator.core.checks.etcd import can_be_proven, etcd_fits, versions_fit
-from orchestrator.core.checks.etcd_clients import etcd_clients
-from orchestrator.core.checks.health import live_alarms, split_cluster
-from orchestrator.core.checks.hosts import NEEDED_TOOLS, api_is_known, api_login, host_is_usable, tools
-from orchestrator.core.checks.manual import manual
-from orchestrator.core.checks.members import members_fit
-from orchestrator.core.checks.needs import needs
-from orchestrator.core.checks.node import node
-from orchestrator.core.checks.options import AIDED, Method
-from orchestrator.core.checks.quorum import quorum
-from orchestrator.core.checks.snapshot import nodes_fit, snapshot_fits
-from orchestrator.core.checks.trust import certificates, expiry, trust_is_shared
-from orchestrator.core.checks.volume import WAL_BYTES, data_volume, room
+from orchestrator.core.checks.etcd import check_etcd_settings, check_etcd_versions, check_proof_possible
+from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints
+from orchestrator.core.checks.foreign_clients import check_foreign_clients
+from orchestrator.core.checks.health import check_live_alarms, check_split_cluster
+from orchestrator.core.checks.hosts import (
+    NEEDED_TOOLS,
+    check_api_login,
+    check_host_usable,
+    check_required_tools,
+    check_unknown_api_server,
+)
+from orchestrator.core.checks.manual import check_manual_strategy
+from orchestrator.core.checks.membership import check_membership
+from orchestrator.core.checks.node import check_kubelet_and_runtime
+from orchestrator.core.checks.options import AIDED_METHOD, RestoreMethod
+from orchestrator.core.checks.quorum import check_quorum
+from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
+from orchestrator.core.checks.start_requirements import check_start_requirements
+from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
+from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_disk_space
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, Severity, in_order, overridden
+from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
 
-__all__ = ["AIDED", "NEEDED_TOOLS", "WAL_BYTES", "Method", "blockers", "check_all", "left_out"]
+__all__ = [
+    "AIDED_METHOD",
+    "NEEDED_TOOLS",
+    "WAL_BYTES",
+    "RestoreMethod",
+    "blockers",
+    "check_all",
+    "check_left_out_masters",
+]
 
 
 def check_all(
@@ -41,21 +61,24 @@ def check_all(
     snapshot: SnapshotFacts | None,
     facts_by_host: Mapping[str, HostFacts],
     overrides: frozenset[str],
-    method: Method = AIDED,
+    method: RestoreMethod = AIDED_METHOD,
 ) -> tuple[Finding, ...]:
     """Run all checks and return their findings, blockers first.
 
     ``facts_by_host`` has an entry for every reachable host. Blockers that are named in ``overrides`` become warnings.
     """
     findings = (
-        *policy(inventory),
+        *check_policies(inventory),
         *_check_each_host(inventory, snapshot, facts_by_host, method),
         *_check_cluster(inventory, snapshot, facts_by_host),
     )
-    findings += tuple(enough_masters(inventory, method))
-    findings += (*bump(inventory, facts_by_host, method, snapshot), *blind_pods(inventory, facts_by_host, method))
-    findings += tuple(manual(inventory, facts_by_host, method)) if method.strategy == "manual" else ()
-    return in_order(_without_consequences([overridden(finding, overrides) for finding in findings]))
+    findings += tuple(check_enough_masters(inventory, method))
+    findings += (
+        *check_bump(inventory, facts_by_host, method, snapshot),
+        *check_stale_watches(inventory, facts_by_host, method),
+    )
+    findings += tuple(check_manual_strategy(inventory, facts_by_host, method)) if method.strategy == "manual" else ()
+    return sort_findings(_without_consequences([apply_overrides(finding, overrides) for finding in findings]))
 
 
 def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
@@ -72,35 +95,35 @@ def blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
 
 
 def _check_each_host(
-    inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: Method
+    inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> Iterator[Finding]:
     """Run the checks that concern a single host."""
     for host in inventory.masters:
         if facts := facts_by_host.get(host.name):
             yield from facts.faults
-            yield from host_is_usable(host, facts)
-            yield from node(host, facts)
-            yield from facts.unfit
-            yield from api_is_known(host, facts)
-            yield from data_volume(host, facts, method)
-            yield from certificates(host, facts)
-            yield from needs(host, facts)
-            yield from api_login(host, facts)
-            yield from etcd_fits(host, facts, snapshot)
-            yield from can_be_proven(host, facts)
+            yield from check_host_usable(host, facts)
+            yield from check_kubelet_and_runtime(host, facts)
+            yield from facts.unmet_prerequisites
+            yield from check_unknown_api_server(host, facts)
+            yield from check_data_volume(host, facts, method)
+            yield from check_etcd_certificates(host, facts)
+            yield from check_start_requirements(host, facts)
+            yield from check_api_login(host, facts)
+            yield from check_etcd_settings(host, facts, snapshot)
+            yield from check_proof_possible(host, facts)
             if snapshot:
-                yield from room(host, facts, snapshot, method)
+                yield from check_disk_space(host, facts, snapshot, method)
     for host in inventory.api_hosts:
         if facts := facts_by_host.get(host.name):
             yield from facts.faults
-            yield from host_is_usable(host, facts)
-            yield from node(host, facts)
-            yield from needs(host, facts)
-            yield from api_login(host, facts)
+            yield from check_host_usable(host, facts)
+            yield from check_kubelet_and_runtime(host, facts)
+            yield from check_start_requirements(host, facts)
+            yield from check_api_login(host, facts)
     for host in inventory.workers:
         if host.name in facts_by_host:
-            yield from tools(host, facts_by_host[host.name], NEEDED_TOOLS)
-            yield from node(host, facts_by_host[host.name])
+            yield from check_required_tools(host, facts_by_host[host.name], NEEDED_TOOLS)
+            yield from check_kubelet_and_runtime(host, facts_by_host[host.name])
 
 
 def _check_cluster(
@@ -108,26 +131,28 @@ def _check_cluster(
 ) -> Iterator[Finding]:
     """Run the checks that compare the hosts with each other, with the inventory and with the snapshot."""
     masters = [(host, facts_by_host[host.name]) for host in inventory.masters if host.name in facts_by_host]
-    yield from left_out(inventory, facts_by_host)
-    yield from members_fit(inventory, {host.name: facts for host, facts in masters})
-    yield from quorum(inventory, facts_by_host, restores=snapshot is not None)
-    yield from clients_answered(masters)
-    yield from clients(inventory, snapshot, facts_by_host)
-    yield from addresses_fit(inventory, facts_by_host)
-    yield from trust_is_shared(
-        (host, facts_by_host[host.name]) for host in inventory.stopped if host.name in facts_by_host
+    yield from check_left_out_masters(inventory, facts_by_host)
+    yield from check_membership(inventory, {host.name: facts for host, facts in masters})
+    yield from check_quorum(inventory, facts_by_host, restores=snapshot is not None)
+    yield from check_client_ports(masters)
+    yield from check_foreign_clients(inventory, snapshot, facts_by_host)
+    yield from check_peer_addresses(inventory, facts_by_host)
+    yield from check_shared_credentials(
+        (host, facts_by_host[host.name]) for host in inventory.hosts_to_stop if host.name in facts_by_host
     )
-    yield from etcd_clients(inventory, facts_by_host)
-    control_plane = {host.name: facts_by_host[host.name] for host in inventory.stopped if host.name in facts_by_host}
-    yield from expiry(control_plane)
-    yield from live_alarms({host.name: facts for host, facts in masters})
-    yield from split_cluster({host.name: facts for host, facts in masters})
+    yield from check_etcd_endpoints(inventory, facts_by_host)
+    control_plane = {
+        host.name: facts_by_host[host.name] for host in inventory.hosts_to_stop if host.name in facts_by_host
+    }
+    yield from check_certificate_expiry(control_plane)
+    yield from check_live_alarms({host.name: facts for host, facts in masters})
+    yield from check_split_cluster({host.name: facts for host, facts in masters})
     yield from check_encryption(
         snapshot, {name: facts for name, facts in control_plane.items() if facts.api.is_installed}
     )
     if snapshot:
-        yield from snapshot_fits(snapshot, masters)
-        yield from nodes_fit(
+        yield from check_snapshot_matches(snapshot, masters)
+        yield from check_snapshot_nodes(
             snapshot, [(host, facts_by_host[host.name]) for host in inventory.hosts if host.name in facts_by_host]
         )
-        yield from versions_fit(snapshot, masters)
+        yield from check_etcd_versions(snapshot, masters)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.options import Method
+from orchestrator.core.checks.options import RestoreMethod
 from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 AUTO_REVISIONS = 1_000_000_000
 """The bump that etcd's documentation recommends. No cluster writes this much between a backup and its restore."""
 
-REVISION_MAX = 10**15
+MAX_PLAUSIBLE_REVISION = 10**15
 """No real cluster reaches this revision. Higher reports are ignored, because a bump could overflow etcd's counter."""
 
 _ETCDUTL_REMEDY = "supply an etcdutl of 3.5.10, 3.6.0 or newer: --etcdutl FILE"
 
 
 def bump_amount(
-    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method, snapshot: SnapshotFacts
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod, snapshot: SnapshotFacts
 ) -> int:
     """Return the number of revisions to add, or 0 if any master cannot bump: all members must end up equal.
 
@@ -46,32 +46,32 @@ def bump_amount(
         return 0
     if policy != "auto":
         return int(policy)
-    ahead = max(0, seen_revision(facts_by_host) - snapshot.revision)
+    ahead = max(0, newest_seen_revision(facts_by_host) - snapshot.revision)
     return AUTO_REVISIONS * (1 + (ahead + AUTO_REVISIONS // 2) // AUTO_REVISIONS)
 
 
-def why_stale(
-    planned: Bump | None, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method
+def stale_bump_reason(
+    planned: Bump | None, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> str:
     """Return why a saved plan's bump is no longer valid, or an empty string if it is still valid."""
     if planned is None:
         return ""
     if unable := _tools_without_bump(inventory, facts_by_host, method):
         return "; ".join(f"{host}: {tool} can no longer bump the revision" for host, tool in unable.items())
-    newest = seen_revision(facts_by_host)
+    newest = newest_seen_revision(facts_by_host)
     return f"clients have seen revision {newest}, past the bump" if newest >= planned.revision else ""
 
 
-def seen_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
+def newest_seen_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
     """Return the newest revision that clients are known to have seen, from a live member or a previous run's bump."""
     revisions = (
         revision for facts in facts_by_host.values() for revision in (facts.member.revision, facts.markers.bumped_to)
     )
-    return max((revision for revision in revisions if revision < REVISION_MAX), default=0)
+    return max((revision for revision in revisions if revision < MAX_PLAUSIBLE_REVISION), default=0)
 
 
-def bump(
-    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method, snapshot: SnapshotFacts | None
+def check_bump(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod, snapshot: SnapshotFacts | None
 ) -> Iterator[Finding]:
     """Report what prevents a restore from raising the revision past the live one, unless the policy is `off`."""
     policy = inventory.policies.bump_revision
@@ -89,14 +89,16 @@ def bump(
             yield warn("no-bump", name, text, _ETCDUTL_REMEDY)
         else:
             yield block("no-bump", name, f"{what}, but the policy bump_revision requires it", _ETCDUTL_REMEDY)
-    newest = seen_revision(facts_by_host)
+    newest = newest_seen_revision(facts_by_host)
     if policy != "auto" and snapshot and snapshot.revision + int(policy) <= newest:
         text = f"bump_revision raises revision {snapshot.revision} to {snapshot.revision + int(policy)}, but clients "
         remedy = f"set bump_revision to auto, or to more than {newest - snapshot.revision}"
         yield block("low-bump", "", f"{text}have seen {newest}: revisions would go back", remedy)
 
 
-def blind_pods(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
+def check_stale_watches(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
+) -> Iterator[Finding]:
     """Warn if containers on workers would keep stale watches, because there is no bump and they are not restarted."""
     restart = inventory.policies.workers.restart
     restores_nothing = method.brings_tool and method.tool is None
@@ -121,11 +123,13 @@ def blind_pods(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], met
         yield warn("blind-pods", "", text, "set policies.workers.restart to pods or reboot")
 
 
-def _all_masters_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method) -> bool:
+def _all_masters_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:
     return method.strategy == "manual" and not _tools_without_bump(inventory, facts_by_host, method)
 
 
-def _tools_without_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method) -> dict[str, str]:
+def _tools_without_bump(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
+) -> dict[str, str]:
     """Return, for each master whose restore tool cannot bump the revision, a description of that tool."""
     tool_by_host = {}
     for host in inventory.masters:
@@ -135,5 +139,5 @@ def _tools_without_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFa
         etcd_version = facts.member.version
         tool = method.tool if method.brings_tool else best_tool(facts.member.tools, etcd_version)
         if tool and not can_bump(tool, etcd_version):
-            tool_by_host[host.name] = tool.words
+            tool_by_host[host.name] = tool.description
     return tool_by_host

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from orchestrator.core.checks.options import Method
+from orchestrator.core.checks.options import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address, peer_addresses
+from orchestrator.core.hosts.network import is_loopback, needs_resolving, peer_address, peer_addresses, url_host
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 
 
-def policy(inventory: Inventory) -> Iterator[Finding]:
+def check_policies(inventory: Inventory) -> Iterator[Finding]:
     """Block if the inventory lacks a policy that only the operator can choose."""
     if inventory.policies.volumes is None:
         yield block(
@@ -22,7 +22,7 @@ def policy(inventory: Inventory) -> Iterator[Finding]:
         )
 
 
-def hook_missing(host: str, program: str) -> Finding:
+def missing_hook_finding(host: str, program: str) -> Finding:
     """Return the blocker for a volumes hook that cannot be executed. ``host`` is empty for the laptop."""
     where = "on this host" if host else "on this laptop"
     return block(
@@ -34,7 +34,7 @@ def hook_missing(host: str, program: str) -> Finding:
     )
 
 
-def enough_masters(inventory: Inventory, method: Method) -> Iterator[Finding]:
+def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterator[Finding]:
     """Block if the remaining masters cannot form a quorum of the restored cluster.
 
     The vendor's agent keeps lost masters in its member list. The manual strategy lists only the remaining masters, so
@@ -49,7 +49,7 @@ def enough_masters(inventory: Inventory, method: Method) -> Iterator[Finding]:
     yield block("left-out", "", f"{remaining} of {remaining + lost} masters remain, which is not a quorum", remedy)
 
 
-def left_out(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if a master that is left out of the restore is not really lost: its member runs or it still has data."""
     for host in inventory.left_out:
         facts = facts_by_host.get(host.name)
@@ -66,17 +66,17 @@ def left_out(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> It
             yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 
-def addresses_fit(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the name in a master's peer URL resolves to another host, or if its address is ambiguous."""
     masters = {host.name: host for host in inventory.masters}
     for name, facts in facts_by_host.items():
-        peer = name_of(facts.member.config.peer_url) if name in masters and facts.member.config else ""
+        peer = url_host(facts.member.config.peer_url) if name in masters and facts.member.config else ""
         candidates = peer_addresses(masters[name], facts) if peer and needs_resolving(peer) else ()
         if len(candidates) > 1:
             what = f"{peer} does not resolve, and other masters may reach this host at {' or '.join(candidates)}"
             yield block("peers", name, what, f"add the right one to the hosts file on this host: `ADDRESS {peer}`")
     master_by_peer_name = {
-        name_of(facts.member.config.peer_url): name
+        url_host(facts.member.config.peer_url): name
         for name, facts in facts_by_host.items()
         if name in masters and facts.member.config
     }
@@ -102,7 +102,7 @@ def addresses_fit(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) 
                 )
 
 
-def clients_answered(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_client_ports(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Warn about members that respond only on the peer port, because they do not reveal whether there is a quorum."""
     for host, facts in masters:
         if facts.member.live and not facts.member.live.answers_clients:

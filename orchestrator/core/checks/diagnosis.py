@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.checks.health import etcdctl, serving, with_alarm
+from orchestrator.core.checks.health import etcdctl_command, find_master_with_alarm, serving_masters
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity
@@ -47,7 +47,7 @@ def diagnose(
         return Diagnosis(
             "Unknown: most members run, but none responds on its client port. Read their logs.", suggest_retry()
         )
-    if serving(masters):
+    if serving_masters(masters):
         return _diagnose_with_quorum(inventory, masters, findings, plan)
     if plan and blocking:
         return Diagnosis("etcd has no quorum. Resolve the blockers, then restore.", suggest_retry())
@@ -74,7 +74,7 @@ def _diagnose_with_quorum(
             sentence, plan or suggest_command("plan", "--snapshot", "latest", "--override", "quorum-healthy")
         )
     not_compared = any(finding.name == "data-differs" for finding in findings)
-    if facts := with_alarm(masters, "CORRUPT"):
+    if facts := find_master_with_alarm(masters, "CORRUPT"):
         if down := [host for host, other in masters.items() if not other.member.has_quorum]:
             return Diagnosis(
                 f"etcd reports corruption, and {join_names(down)} is down: replace it.",
@@ -86,13 +86,13 @@ def _diagnose_with_quorum(
             )
         sentence = "etcd reports corruption, but its members agree: clear the alarm."
         return Diagnosis(
-            sentence, _suggest_ssh(inventory, inventory.host(facts.host), etcdctl(facts, "alarm", "disarm"))
+            sentence, _suggest_ssh(inventory, inventory.host(facts.host), etcdctl_command(facts, "alarm", "disarm"))
         )
-    if facts := with_alarm(masters, "NOSPACE"):
-        compact = etcdctl(facts, "--command-timeout=10m", "compact", "--physical", str(facts.member.revision))
-        defragment = etcdctl(facts, "--command-timeout=10m", "defrag", "--cluster")
+    if facts := find_master_with_alarm(masters, "NOSPACE"):
+        compact = etcdctl_command(facts, "--command-timeout=10m", "compact", "--physical", str(facts.member.revision))
+        defragment = etcdctl_command(facts, "--command-timeout=10m", "defrag", "--cluster")
         # The compaction fails if the revision is already compacted, so its exit status is ignored.
-        script = f"{compact}; {defragment} && {etcdctl(facts, 'alarm', 'disarm')}"
+        script = f"{compact}; {defragment} && {etcdctl_command(facts, 'alarm', 'disarm')}"
         sentence = "No restore is needed: etcd is out of space. Compact, defragment and disarm it."
         return Diagnosis(sentence, _suggest_ssh(inventory, inventory.host(facts.host), script))
     if down := [host for host, facts in masters.items() if not facts.member.has_quorum]:
@@ -112,7 +112,7 @@ def _suggest_ssh(inventory: Inventory, host: Host, script: str) -> NextStep:
     ssh_options = ["-t", *(("-F", host.config) if host.config else ()), *(("-i", host.key) if host.key else ())]
     ssh_options += ["-p", str(host.port)] if host.port else []
     ssh_options += ["-o", f"UserKnownHostsFile={host.known_hosts[0]}"] if host.known_hosts else []
-    if jumps := inventory.jumps(host):
+    if jumps := inventory.bastions_to(host):
         ssh_options += [
             "-J",
             ",".join(_ssh_destination(jump) + (f":{jump.port}" if jump.port else "") for jump in jumps),

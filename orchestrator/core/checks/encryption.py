@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.encryption import IDENTITY, keys_for
+from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.kubernetes.api_groups import served_as
+from orchestrator.kubernetes.api_groups import api_resource
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
@@ -53,9 +53,11 @@ def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], facts: HostFacts) 
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
-        group, _, name = served_as(resource).partition("/")
+        group, _, name = api_resource(resource).partition("/")
         available = (
-            keys_for(rules or (), group, name) if name else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
+            decryption_keys(rules or (), group, name)
+            if name
+            else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
         )
         for key in set(keys) - available:
             missing.setdefault(key, []).append(resource)

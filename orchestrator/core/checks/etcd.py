@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.etcd.versions import dotted, minor, parts, why_not_started, written_by
+from orchestrator.etcd.versions import format_version, minor_version, newest_version, split_version, startup_refusal
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 GIB = 1 << 30
 
 
-def etcd_fits(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
+def check_etcd_settings(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
     """Report etcd settings that would spoil the restored member: a forced new cluster, a small quota, or no vote."""
     etcd = facts.member.config
     if etcd and etcd.forces_new_cluster:
@@ -32,14 +32,14 @@ def etcd_fits(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None) -> I
         yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
 
 
-def can_be_proven(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_proof_possible(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Block if the restored member could not be queried for the proof that it holds the snapshot's data.
 
     The API servers are started only after that proof.
     """
-    etcd, version = facts.member.config, parts(facts.member.version)
+    etcd, version = facts.member.config, split_version(facts.member.version)
     if version and (3, 0, 0) <= version < (3, 4, 4):  # CHANGELOG-3.4: /members/hashkv came with 3.4.4
-        what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
+        what = f"etcd {format_version(version)} does not show the hash of its data on the peer port"
         yield block("no-proof", host.name, what, "install etcd 3.4.4 or newer on every master")
     if etcd is None or facts.member.has_quorum:
         return
@@ -55,41 +55,43 @@ def can_be_proven(host: Host, facts: HostFacts) -> Iterator[Finding]:
             yield block("no-proof", host.name, f"cannot query {url} without curl", "install curl")
 
 
-def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_etcd_versions(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Block if a master's etcd cannot open the snapshot, or is older than the etcd that wrote the snapshot.
 
     Also warn about an unfinished downgrade, and about etcd versions with known data bugs.
     """
-    written_version = written_by(snapshot.cluster_version, snapshot.storage_version)
-    downgrade_target = minor(snapshot.downgrade_to or "")
+    written_version = newest_version(snapshot.cluster_version, snapshot.storage_version)
+    downgrade_target = minor_version(snapshot.downgrade_to or "")
     for host, facts in masters:
-        installed = parts(facts.member.version)
+        installed = split_version(facts.member.version)
         if installed is None:
             if facts.member.config:
                 what = "whether its etcd can start on the snapshot: its version is unknown"
                 yield unchecked("refused-version", host.name, what, "compare it with `snapshot inspect`")
             continue
         server = installed[:2]
-        if refusal := why_not_started(server, written_version, downgrade_target):
+        if refusal := startup_refusal(server, written_version, downgrade_target):
             needed = written_version if written_version and written_version > server else downgrade_target or server
-            remedy = f"install etcd {dotted(needed)} on every master, or restore an older snapshot"
+            remedy = f"install etcd {format_version(needed)} on every master, or restore an older snapshot"
             yield block("refused-version", host.name, refusal, remedy)
         elif written_version and written_version > server and downgrade_target != server:
             what = (
-                f"the snapshot was written by etcd {dotted(written_version)}, but etcd {dotted(installed)} is installed"
+                f"the snapshot was written by etcd {format_version(written_version)}, but etcd "
+                f"{format_version(installed)} is installed"
             )
             remedy = (
-                f"install etcd {dotted(written_version)} on every master; to go back anyway: --override newer-version"
+                f"install etcd {format_version(written_version)} on every master; to go back anyway: "
+                "--override newer-version"
             )
             yield block("newer-version", host.name, what, remedy, can_override=True)
         elif downgrade_target and downgrade_target != server:
             what = (
-                f"the snapshot was taken during a downgrade to etcd {dotted(downgrade_target)}, "
+                f"the snapshot was taken during a downgrade to etcd {format_version(downgrade_target)}, "
                 "which the restored cluster will continue"
             )
             yield warn("downgrade", host.name, what, "after the restore: etcdctl downgrade cancel")
         if reason := _known_data_bug(installed):
-            what = f"etcd {dotted(installed)} is installed, which {reason}"
+            what = f"etcd {format_version(installed)} is installed, which {reason}"
             yield warn("known-bad", host.name, what, "compare backups of several members, and update etcd afterwards")
 
 

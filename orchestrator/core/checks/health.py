@@ -7,33 +7,33 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
 from orchestrator.core.text import format_size, join_names, shell_line
-from orchestrator.etcd.members import AnswerError, HashKv
+from orchestrator.etcd.members import HashKv, ResponseError
 
-COMPARED_BYTES_MAX = 128 << 20
+MAX_AUTO_COMPARE_BYTES = 128 << 20
 """Larger databases are hashed only on request: HashKV blocks writes, for up to 6.5 s at 452 MiB on a loaded machine."""
 
 
-def serving(facts_by_host: Mapping[str, HostFacts]) -> dict[str, HostFacts]:
+def serving_masters(facts_by_host: Mapping[str, HostFacts]) -> dict[str, HostFacts]:
     """Return the masters whose member is part of a working quorum."""
     return {host: facts for host, facts in facts_by_host.items() if facts.member.has_quorum and facts.member.config}
 
 
-def with_alarm(facts_by_host: Mapping[str, HostFacts], alarm: str) -> HostFacts | None:
+def find_master_with_alarm(facts_by_host: Mapping[str, HostFacts], alarm: str) -> HostFacts | None:
     """Return a master whose member reports this alarm, preferably one with etcdctl."""
     alarmed = [
         facts
-        for facts in serving(facts_by_host).values()
+        for facts in serving_masters(facts_by_host).values()
         if facts.member.live and alarm in (facts.member.live.alarms or ())
     ]
     return max(alarmed, key=lambda facts: bool(facts.member.etcdctl), default=None)
 
 
-def live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report alarms that make etcd refuse requests even though it has a quorum."""
-    members = [facts.member.live for facts in serving(facts_by_host).values() if facts.member.live]
+    members = [facts.member.live for facts in serving_masters(facts_by_host).values() if facts.member.live]
     if members and all(member.alarms is None for member in members):
         yield unchecked("live-alarm", "", "whether etcd has an alarm: no member reports it", "run `etcdctl alarm list`")
-    if (facts := with_alarm(facts_by_host, "NOSPACE")) and facts.member.live and facts.member.config:
+    if (facts := find_master_with_alarm(facts_by_host, "NOSPACE")) and facts.member.live and facts.member.config:
         used, total = facts.member.live.used_bytes, facts.volume.database_bytes
         what = (
             f"etcd has the alarm NOSPACE and refuses writes: its database has {format_size(total)}, and its quota is "
@@ -42,17 +42,18 @@ def live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
         if used:
             what += f"; {format_size(max(0, total - used))} are free pages, the rest is objects and their history"
         yield warn("live-alarm", "", what, "compact, defragment and disarm; if it fills again, delete objects")
-    if facts := with_alarm(facts_by_host, "CORRUPT"):
+    if facts := find_master_with_alarm(facts_by_host, "CORRUPT"):
         what = "etcd has the alarm CORRUPT and refuses requests: it has found that its members' data differs"
         remedy = (
-            f"replace the divergent member with `join`; then run on {facts.host}: {etcdctl(facts, 'alarm', 'disarm')}"
+            f"replace the divergent member with `join`; then run on {facts.host}: "
+            f"{etcdctl_command(facts, 'alarm', 'disarm')}"
         )
         yield warn("live-alarm", "", what, remedy)
 
 
-def split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Warn if the members form separate clusters, or seem to be a new cluster without the masters that have data."""
-    members = {host: facts.member.live for host, facts in serving(facts_by_host).items() if facts.member.live}
+    members = {host: facts.member.live for host, facts in serving_masters(facts_by_host).items() if facts.member.live}
     clusters: dict[str, list[str]] = {}
     for host, member in members.items():
         clusters.setdefault(member.cluster_id, []).append(host)
@@ -74,7 +75,7 @@ def split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
         yield warn("split-cluster", "", what, remedy)
 
 
-def etcdctl(facts: HostFacts, *arguments: str) -> str:
+def etcdctl_command(facts: HostFacts, *arguments: str) -> str:
     """Return an etcdctl command line for this master's member.
 
     The command uses the peer certificate, which is also valid for client authentication.
@@ -83,7 +84,7 @@ def etcdctl(facts: HostFacts, *arguments: str) -> str:
     assert etcd is not None
     tls = (f"--cacert={etcd.client_tls.ca}", f"--cert={etcd.peer_tls.cert}", f"--key={etcd.peer_tls.key}")
     options = (f"--endpoints={etcd.client_url}", *(tls if etcd.client_url.startswith("https:") else ()))
-    user = ("--user=root",) if facts.member.live and facts.member.live.wants_user else ()
+    user = ("--user=root",) if facts.member.live and facts.member.live.requires_user else ()
     return shell_line((facts.member.etcdctl or "etcdctl", *options, *user, *arguments))
 
 
@@ -93,10 +94,10 @@ def common_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
     return revisions[(len(revisions) - 1) // 2]
 
 
-def why_not_compared(facts_by_host: Mapping[str, HostFacts], *, is_asked_for: bool) -> Finding | None:
+def skipped_comparison_finding(facts_by_host: Mapping[str, HostFacts], *, is_requested: bool) -> Finding | None:
     """Return a finding that explains why the members' data will not be compared, or None if it can be compared."""
     largest = max(facts.volume.database_bytes for facts in facts_by_host.values())
-    if largest > COMPARED_BYTES_MAX and not is_asked_for:
+    if largest > MAX_AUTO_COMPARE_BYTES and not is_requested:
         what = f"whether the members hold the same data: hashing {format_size(largest)} blocks each member for seconds"
         return unchecked("data-differs", "", what, "to compare them one after another: check --compare-data")
     if not common_revision(facts_by_host):
@@ -104,7 +105,7 @@ def why_not_compared(facts_by_host: Mapping[str, HostFacts], *, is_asked_for: bo
     return None
 
 
-def compare_hashes(hashes: Mapping[str, HashKv | AnswerError], revision: int) -> Iterator[Finding]:
+def compare_hashes(hashes: Mapping[str, HashKv | ResponseError], revision: int) -> Iterator[Finding]:
     """Compare the members' hashes at one revision, and report the members that differ.
 
     ``hashes`` has an error in place of the hash for each member that did not return one.
@@ -117,7 +118,7 @@ def compare_hashes(hashes: Mapping[str, HashKv | AnswerError], revision: int) ->
         if isinstance(response, HashKv) and response.compacted_revision == common_compaction:
             hosts_by_hash.setdefault(response.hash_kv, []).append(host)
         else:
-            reason = str(response) if isinstance(response, AnswerError) else "it is compacted at another revision"
+            reason = str(response) if isinstance(response, ResponseError) else "it is compacted at another revision"
             yield unchecked("data-differs", host, f"whether it has the others' data: {reason}", "check again")
     if len(hosts_by_hash) < 2:
         return

@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterator, Mapping
 
-from orchestrator.core.hosts.completion import find_login
+from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.open_parts import give_to_root
+from orchestrator.core.hosts.unsafe_paths import restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
-from orchestrator.core.timeouts import SLOW_REMEDY
+from orchestrator.core.timeouts import SLOW_HOST_ADVICE
 
 NEEDED_TOOLS = frozenset(
     (
@@ -29,37 +29,41 @@ NEEDED_TOOLS = frozenset(
         "sha256sum",
     )
 ) | frozenset(("sleep", "stat", "sync", "systemctl", "tail", "timeout", "touch", "truncate"))
-OLDEST = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
+OLDEST_SUPPORTED_VERSIONS = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
 """The versions in Red Hat 7 and Amazon Linux 2. A script that uses a newer option always has a fallback."""
 CLOCK_WARN_S, CLOCK_BLOCK_S = 1.0, 30.0
-SILENT_REMEDY = (
+UNREACHABLE_REMEDY = (
     "repair the connection; for an overloaded host add --host-timeout SECONDS; "
     "leave out a master only if it is lost: --without HOST"
 )
-REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inventory, or the password"
+LOGIN_REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inventory, or the password"
 
 
-def no_answer(inventory: Inventory, why: Mapping[str, str], slow: Collection[str] = ()) -> Iterator[Finding]:
+def unreachable_host_findings(
+    inventory: Inventory, errors: Mapping[str, str], slow: Collection[str] = ()
+) -> Iterator[Finding]:
     """Report the hosts that did not respond, except for masters that are left out as lost.
 
     ``errors`` maps each such host to its error message. ``slow`` names those that are reachable but timed out.
     """
     for host in inventory.hosts:
-        if host.name not in why or host.role is Role.LEFT_OUT:
+        if host.name not in errors or host.role is Role.LEFT_OUT:
             continue
         if host.name in slow:
-            finding = block("slow-host", host.name, f"the host is reachable, but slow: {why[host.name]}", SLOW_REMEDY)
+            finding = block(
+                "slow-host", host.name, f"the host is reachable, but slow: {errors[host.name]}", SLOW_HOST_ADVICE
+            )
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
-            what = f"unreachable ({why[host.name]}): a restore stays open until this worker is restarted"
+            what = f"unreachable ({errors[host.name]}): a restore stays open until this worker is restarted"
             yield warn("worker-silent", host.name, what, f"if it is gone for good, skip it: --without {host.name}")
         else:
-            yield block("no-answer", host.name, f"the host is unreachable: {why[host.name]}", SILENT_REMEDY)
+            yield block("no-answer", host.name, f"the host is unreachable: {errors[host.name]}", UNREACHABLE_REMEDY)
 
 
-def host_is_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Check what a restore needs on a control plane host: tools, a safe state directory and a correct clock."""
-    yield from tools(host, facts, NEEDED_TOOLS)
+    yield from check_required_tools(host, facts, NEEDED_TOOLS)
     if {"curl", "openssl"} <= facts.machine.missing_tools:
         yield block("tools", host.name, "neither curl nor openssl is installed", "install one of the two")
     if not facts.machine.systemd and facts.machine.kills_user_processes:
@@ -69,12 +73,13 @@ def host_is_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
             "logind kills a user's processes at logout (KillUserProcesses=yes): a step would die with the connection",
             "set KillUserProcesses=no in logind.conf and restart systemd-logind",
         )
-    if writable_paths := facts.machine.open_to_state:
+    if writable_paths := facts.machine.unsafe_state_paths:
         yield block(
             "state-folder",
             host.name,
             f"users other than root can write to {host.paths.state}, whose contents run as root",
-            f"name another directory in `paths.state`, or run there as root: {give_to_root(writable_paths)}",
+            "name another directory in `paths.state`, or run there as root: "
+            f"{restrict_to_root_command(writable_paths)}",
         )
     if facts.machine.selinux_enforces:
         yield warn(
@@ -104,8 +109,8 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
     versions = facts.machine.versions
     old = [
         f"{name} {versions[name][0]}.{versions[name][1]}"
-        for name in OLDEST
-        if name in versions and versions[name] < OLDEST[name]
+        for name in OLDEST_SUPPORTED_VERSIONS
+        if name in versions and versions[name] < OLDEST_SUPPORTED_VERSIONS[name]
     ]
     if old:
         yield warn(
@@ -123,7 +128,7 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
 
 
-def api_is_known(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Block if an API server runs that the restore would not stop: it would write cached objects into the new data."""
     if not facts.api.is_installed and facts.api.port in facts.machine.listens:
         yield block(
@@ -135,12 +140,12 @@ def api_is_known(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
 
 
-def api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report if the verification cannot log in to this host's API server, or must use another kubeconfig."""
     if not facts.needs.logins:
         return
     _, fault = facts.needs.logins[0]
-    login = find_login(host, facts)
+    login = find_kubeconfig(host, facts)
     if not login:
         what = f"{fault}: after the restore, objects, watches, controllers and Nodes will not be verified here"
         yield warn("api-login", host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
@@ -149,7 +154,7 @@ def api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
         yield Finding(name="api-login", severity=Severity.INFO, host=host.name, what=what)
 
 
-def tools(host: Host, facts: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
+def check_required_tools(host: Host, facts: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
     """Block if a required tool is missing from the host's PATH."""
     if missing := sorted(needed & facts.machine.missing_tools):
         yield block("tools", host.name, f"missing programs: {', '.join(missing)}", "install them")

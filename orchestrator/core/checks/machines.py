@@ -12,9 +12,9 @@ from orchestrator.kubernetes.contents import Contents
 _LOCAL_VOLUME_DRIVERS = ("local", "hostPath")
 
 
-def other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding]:
+def check_other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding]:
     """Warn about objects that refer to the old machines, if the snapshot knows none of the control plane hosts."""
-    hosts = (*inventory.stopped, *inventory.left_out)
+    hosts = (*inventory.hosts_to_stop, *inventory.left_out)
     is_same_machines = any(host.node in contents.nodes or host.address in contents.master_leases for host in hosts)
     if contents.nodes and contents.master_leases and not is_same_machines:
         yield from (

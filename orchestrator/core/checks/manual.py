@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.checks.options import Method
-from orchestrator.core.hosts.etcd_tools import ToolPlace, best_tool, can_restore
-from orchestrator.core.hosts.host_facts import HostFacts, owner_of
+from orchestrator.core.checks.options import RestoreMethod
+from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool, can_restore
+from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked
 
 
-def manual(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
+def check_manual_strategy(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
+) -> Iterator[Finding]:
     """Check that every master can run a restore tool, and that the owner for its restored data is known."""
     masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
     for name, facts in masters.items():
@@ -24,7 +26,7 @@ def manual(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method:
                 "the filesystem of the state directory is mounted noexec: etcd's tool cannot run there",
                 "set `paths.state` to a directory on a filesystem without noexec",
             )
-        if facts.member.config and not owner_of(facts, masters.values()):
+        if facts.member.config and not restored_data_owner(facts, masters.values()):
             owners = ", ".join(sorted({other.volume.owner for other in masters.values() if other.volume.owner}))
             yield block(
                 "owner",
@@ -34,20 +36,22 @@ def manual(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method:
             )
 
 
-def _check_restore_tool(name: str, facts: HostFacts, method: Method) -> Iterator[Finding]:
+def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if there is no restore tool that is compatible with this master's etcd."""
     version = facts.member.version
     if method.tool and not can_restore(method.tool, version):
-        what = f"{method.tool.words} cannot restore for etcd {version}"
+        what = f"{method.tool.description} cannot restore for etcd {version}"
         yield block("tool", name, what, "name an etcdutl of etcd's version: --etcdutl FILE")
     elif not method.brings_tool and best_tool(facts.member.tools, version) is None:
-        available = ", ".join(tool.words for tool in facts.member.tools)
+        available = ", ".join(tool.description for tool in facts.member.tools)
         what = (
             f"{available} cannot restore for etcd {version}"
             if available
             else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
         )
         yield block("tool", name, what, "name one to send: --etcdutl FILE")
-    elif not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolPlace.IMAGE:
+    elif (
+        not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolLocation.IMAGE
+    ):
         what = f"whether the image {tool.path} has a restore tool; the run finds out before it stops anything"
         yield unchecked("tool", name, what, "if it has none, send one: --etcdutl FILE")

@@ -12,7 +12,7 @@ _UNAVAILABLE_STATES = ("", "not-found", "masked")
 """States of a missing or masked unit. On the hosts that a restore stops, another check reports them."""
 
 
-def node(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report a kubelet or container runtime that is down or hung.
 
     A kubelet that an open run has stopped stays down until that run is resumed or undone, so it only gets a warning.

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.etcd_tools import Tool
+from orchestrator.core.hosts.etcd_tools import RestoreTool
 
 if TYPE_CHECKING:
     from orchestrator.core.model.plan import StrategyName
 
 
 @dataclass(frozen=True, slots=True)
-class Method:
+class RestoreMethod:
     """The options that determine how a restore is carried out.
 
     Attributes:
@@ -25,8 +25,8 @@ class Method:
 
     strategy: StrategyName = "aided"
     brings_tool: bool = False
-    tool: Tool | None = None
+    tool: RestoreTool | None = None
     takes_over: str = ""
 
 
-AIDED = Method()
+AIDED_METHOD = RestoreMethod()

@@ -10,14 +10,14 @@ from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import format_utc, pluralize
 
 
-def quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
+def check_quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
     """Report each member that is down, and the state of the quorum.
 
     If ``restores`` is true, a working quorum is a blocker, because the restore would discard everything written since
     the snapshot. Otherwise it is only reported as information.
     """
     masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
-    fresh = [name for name, facts in masters.items() if facts.member.is_newborn]
+    fresh = [name for name, facts in masters.items() if facts.member.started_new_cluster]
     unresponsive = [name for name, facts in masters.items() if facts.member.config and facts.member.live is None]
     down = [name for name in unresponsive if name not in fresh]
     healthy = [facts for facts in masters.values() if facts.member.has_quorum]
@@ -25,7 +25,7 @@ def quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, rest
     for name in down:
         remedy = _member_down_remedy(name, masters[name]) if healthy else ""
         yield warn("member-down", name, f"etcd does not respond; {_describe_last_write(masters[name])}", remedy)
-    if any(facts.member.live and facts.member.live.wants_user for facts in healthy):
+    if any(facts.member.live and facts.member.live.requires_user for facts in healthy):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
     if healthy:

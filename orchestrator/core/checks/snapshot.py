@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _PAUSE_PATCH = '{"spec":{"paused":true}}'
 
 
-def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_snapshot_matches(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Check the snapshot's origin and alarms. Block if its member names show that it is from another cluster."""
     names = {facts.member.config.member for _, facts in masters if facts.member.config}
     snapshot_members = {member.name for member in snapshot.members}
@@ -34,12 +34,12 @@ def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFac
         yield warn(
             "other-members", "", what, "make sure that it is a snapshot of this cluster; members may have changed since"
         )
-    yield from same_kubernetes(snapshot, masters)
+    yield from check_same_kubernetes(snapshot, masters)
     yield from _check_cluster_api(snapshot)
-    yield from alarms(snapshot)
+    yield from check_snapshot_alarms(snapshot)
 
 
-def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Warn about hosts with a kubelet whose Node is not in the snapshot: they are newer, or are other machines."""
     new = [
         host.node
@@ -56,7 +56,7 @@ def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) 
         yield warn("other-nodes", "", what, remedy)
 
 
-def alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
+def check_snapshot_alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
     """Report the alarms that are stored in the snapshot.
 
     CORRUPT is a blocker. NOSPACE is only a warning, because the run clears it. With etcd's authentication enabled, the
@@ -88,7 +88,7 @@ def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
         yield warn("cluster-api", "", what, remedy)
 
 
-def same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Block if the UID of the kube-system namespace differs between the snapshot and the running cluster.
 
     Two clusters may use the same member names, but this UID is unique.

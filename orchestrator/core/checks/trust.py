@@ -5,25 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import name_of
+from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.text import shell_line
 
 _RENEW_REMEDY = "renew them before the restore"
-NO_CERTIFICATE = "renew the certificate, or copy the file from a backup"
+BAD_CERTIFICATE_REMEDY = "renew the certificate, or copy the file from a backup"
 
 
-def certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
+def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Check that etcd's certificates are readable, and that the peer certificate covers the host in the peer URL."""
     remedy = "renew the certificate before the restore"
     for certificate in facts.member.trust.certificates:
         if certificate.state == "unread":
             what = f"{certificate.path} is not a certificate: etcd runs, but cannot start again"
-            yield block("certificate-unread", host.name, what, NO_CERTIFICATE, can_override=True)
+            yield block("certificate-unread", host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
     if facts.member.config is None or facts.member.config.server_files:
         return
-    peer = name_of(facts.member.config.peer_url)
+    peer = url_host(facts.member.config.peer_url)
     for certificate in facts.member.trust.certificates:
         if (
             certificate.path == facts.member.config.peer_tls.cert
@@ -35,7 +35,7 @@ def certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
             yield warn("certificate-names", host.name, what, f"peers connect to {peer}; {remedy}")
 
 
-def expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report the control plane's expired certificates as one finding, and those that expire soon as another."""
     if without_openssl := [host for host, facts in facts_by_host.items() if "openssl" in facts.machine.missing_tools]:
         what = "when its certificates expire: openssl is not installed"
@@ -68,7 +68,7 @@ def _matches_hostname(names: frozenset[str], host: str) -> bool:
     return host in names or f"*.{host.partition('.')[2]}" in names
 
 
-def trust_is_shared(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
+def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Block if the API servers have different client CAs or service account keys.
 
     One API server would then reject credentials that another one accepts.

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.options import Method
+from orchestrator.core.checks.options import RestoreMethod
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.inventory.inventory import Host
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 WAL_BYTES = 2 * 64_000_000
 
 
-def data_volume(host: Host, facts: HostFacts, method: Method) -> Iterator[Finding]:
+def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if the location of etcd's data is uncertain, or if the data cannot be moved aside safely.
 
     Source: the vendor's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
@@ -64,7 +64,7 @@ def data_volume(host: Host, facts: HostFacts, method: Method) -> Iterator[Findin
     yield from _check_next_start(host, etcd, facts, method)
 
 
-def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: Method) -> Iterator[Finding]:
+def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if a trigger file schedules an action for etcd's next start, or if etcd's certificates cannot be read."""
     for name in ("command",) if method.takes_over else ("restore.db", "command"):  # a take-over renames restore.db
         if name in facts.volume.data_entries:
@@ -83,7 +83,7 @@ def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: Me
         )
 
 
-def _check_wal_dir(host: Host, etcd: EtcdConfig, method: Method) -> Iterator[Finding]:
+def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Iterator[Finding]:
     """Block if a separate WAL directory overlaps the data, or if the vendor's agent restores and may not move it."""
     if etcd.wal_dir and method.strategy == "aided":
         what = f"etcd's WAL is outside its data, in {etcd.wal_dir}: an old WAL would corrupt the restored data"
@@ -94,7 +94,7 @@ def _check_wal_dir(host: Host, etcd: EtcdConfig, method: Method) -> Iterator[Fin
         yield block("wal-dir", host.name, what, "stop etcd, move the WAL to another directory, and set --wal-dir to it")
 
 
-def by_disk(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
+def sum_by_filesystem(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
     """Add up ``(disk, path, bytes)`` requirements by filesystem, and add a safety margin.
 
     Each result names the first path that is on its filesystem.
@@ -105,15 +105,15 @@ def by_disk(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Dis
         first_by_device.setdefault(disk.device, (disk, path))
         bytes_by_device[disk.device] += needed
     for device, (disk, path) in first_by_device.items():
-        yield disk, path, with_a_tenth(bytes_by_device[device])
+        yield disk, path, add_margin(bytes_by_device[device])
 
 
-def with_a_tenth(size_bytes: int) -> int:
+def add_margin(size_bytes: int) -> int:
     """Return the size plus a safety margin of 10 %."""
     return size_bytes * 11 // 10
 
 
-def room(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: Method) -> Iterator[Finding]:
+def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if a disk lacks the free space or inodes for a restore.
 
     Space is needed for the uploaded snapshot, the restored database and the WAL, which may have its own disk. The
@@ -138,9 +138,9 @@ def room(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: Method) 
             WAL_BYTES,
         ),
     )
-    for disk, path, needed in by_disk(requirements):
+    for disk, path, needed in sum_by_filesystem(requirements):
         if disk is facts.machine.state_disk:
-            needed = max(needed, with_a_tenth(state_bytes + snapshot.size_bytes))
+            needed = max(needed, add_margin(state_bytes + snapshot.size_bytes))
         if disk.free_bytes < needed:
             yield block(
                 "disk",
@@ -148,7 +148,9 @@ def room(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: Method) 
                 f"the disk under {path} has {disk.free_bytes >> 20} MiB free; {needed >> 20} MiB are needed",
                 "free some space, or set `paths.state` to a larger disk",
             )
-    yield from _check_image_gc(host, facts, {disk.device: needed for disk, _, needed in by_disk(requirements)})
+    yield from _check_image_gc(
+        host, facts, {disk.device: needed for disk, _, needed in sum_by_filesystem(requirements)}
+    )
     if facts.volume.free_inodes is not None and facts.volume.free_inodes < 1000:
         yield block(
             "disk", host.name, f"only {facts.volume.free_inodes} inodes are free", "delete unneeded files there"

@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.queries import NAMES_BYTES_MAX, Names
+from orchestrator.core.hosts.queries import MAX_NAMES_BYTES, NameBudget
 from orchestrator.core.model.cost import (
-    FIRST_NAMES,
-    TELLING,
-    TELLING_NAMES,
+    EXTERNAL_RESOURCES,
+    MAX_EXTERNAL_NAMES,
+    MAX_SAMPLE_NAMES,
     VOLUMES,
-    Change,
+    ChangeKind,
     Changes,
     ResourceCost,
     ResourceCount,
@@ -46,51 +46,53 @@ class _Tally:
         return Changes(total=self.total, names=tuple(self.names))
 
 
-class Comparison:
+class KeyComparison:
     """A comparison that receives the live keys one at a time and then reports how they differ from the snapshot.
 
     Memory use is bounded: each row of the result lists only a few names, and after a few thousand rows all further
     namespaces of a resource share one row. With ``all_names``, every name is kept and memory use is not bounded.
     """
 
-    def __init__(self, index: KeyIndex, prefix: str, snapshot_revision: int, *, every_name: bool = False) -> None:
+    def __init__(self, index: KeyIndex, prefix: str, snapshot_revision: int, *, all_names: bool = False) -> None:
         self._index = index
         self._prefix = prefix.encode()
         self._snapshot_revision = snapshot_revision
-        self._every_name = every_name
-        self._tallies: dict[tuple[str, str, Change], _Tally] = {}
-        self._name_budget = Names()
+        self._every_name = all_names
+        self._tallies: dict[tuple[str, str, ChangeKind], _Tally] = {}
+        self._name_budget = NameBudget()
         self._same_history = True
         # Only used with `all_names`: the tally and name prefix of each key directory, to avoid parsing every key.
-        self._tally_by_directory: dict[tuple[bytes, Change], tuple[_Tally, str]] = {}
+        self._tally_by_directory: dict[tuple[bytes, ChangeKind], tuple[_Tally, str]] = {}
 
     def add(self, user_key: bytes, mod_revision: int) -> None:
         """Compare one live key, given the revision at which it was last written.
 
         Raises ResponseError if the names take too much memory.
         """
-        stored_revision = self._index.take(user_key)
+        stored_revision = self._index.pop(user_key)
         if stored_revision == mod_revision:
             return
         if mod_revision <= self._snapshot_revision:
             self._same_history = False
-        self._count(user_key, Change.CREATED if stored_revision == ABSENT else Change.CHANGED)
+        self._count(user_key, ChangeKind.CREATED if stored_revision == ABSENT else ChangeKind.CHANGED)
 
     def result(self, live_revision: int) -> tuple[bool, tuple[ResourceCost, ...]]:
         """Return whether both sides share one history, and the changes per resource and namespace.
 
         Call this method only once, after all live keys have been added.
         """
-        for key in self._index.left():
-            self._count(key, Change.DELETED)
+        for key in self._index.remaining():
+            self._count(key, ChangeKind.DELETED)
         if live_revision < self._snapshot_revision:
             self._same_history = False
         if not self._same_history:
-            self._tallies = {group: tally for group, tally in self._tallies.items() if group[2] is not Change.CHANGED}
+            self._tallies = {
+                group: tally for group, tally in self._tallies.items() if group[2] is not ChangeKind.CHANGED
+            }
         groups = sorted({(resource, namespace) for resource, namespace, _ in self._tallies})
         return self._same_history, tuple(self._row(resource, namespace) for resource, namespace in groups)
 
-    def _count(self, user_key: bytes, change: Change) -> None:
+    def _count(self, user_key: bytes, change: ChangeKind) -> None:
         directory, _, name = user_key.rpartition(b"/")
         if cached := self._tally_by_directory.get((directory, change)):
             tally, name_prefix = cached
@@ -99,7 +101,7 @@ class Comparison:
             return
         key = read_key(self._prefix, user_key)
         group = key.resource, key.namespace, change
-        if key.namespace and group not in self._tallies and self._name_budget.used_bytes > NAMES_BYTES_MAX // 2:
+        if key.namespace and group not in self._tallies and self._name_budget.used_bytes > MAX_NAMES_BYTES // 2:
             group = key.resource, OTHER_NAMESPACES, change
         tally = self._tallies.setdefault(group, _Tally())
         tally.total += 1
@@ -108,9 +110,9 @@ class Comparison:
             if directory:
                 name_prefix = key.full_name.removesuffix(name.decode("utf-8", "replace"))
                 self._tally_by_directory[directory, change] = tally, name_prefix
-        elif len(tally.names) < (TELLING_NAMES if key.resource in TELLING else FIRST_NAMES):
-            if change is Change.CREATED:  # other names come from the snapshot, so a host cannot inflate them
-                self._name_budget.keep(
+        elif len(tally.names) < (MAX_EXTERNAL_NAMES if key.resource in EXTERNAL_RESOURCES else MAX_SAMPLE_NAMES):
+            if change is ChangeKind.CREATED:  # other names come from the snapshot, so a host cannot inflate them
+                self._name_budget.charge(
                     key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
                 )
             tally.names.append(key.full_name)
@@ -118,13 +120,13 @@ class Comparison:
     def _row(self, resource: str, namespace: str) -> ResourceCost:
         changes = {
             change.value: tally.result()
-            for change in Change
+            for change in ChangeKind
             if (tally := self._tallies.get((resource, namespace, change)))
         }
         return ResourceCost.model_validate({"resource": resource, "namespace": namespace, **changes})
 
 
-def per_resource(rows: Iterable[ResourceCost]) -> tuple[ResourceCost, ...]:
+def merge_namespaces(rows: Iterable[ResourceCost]) -> tuple[ResourceCost, ...]:
     """Merge the rows of all namespaces into one row per resource, keeping only the first few names."""
     by_resource: dict[str, list[ResourceCost]] = {}
     for row in rows:
@@ -158,12 +160,12 @@ def count_objects(contents: Contents, rows: Iterable[ResourceCost] | None) -> tu
 
 def _merge_changes(resource: str, changes: Iterable[Changes]) -> Changes:
     parts = tuple(changes)
-    max_names = TELLING_NAMES if resource in TELLING else FIRST_NAMES
+    max_names = MAX_EXTERNAL_NAMES if resource in EXTERNAL_RESOURCES else MAX_SAMPLE_NAMES
     names = [name for part in parts for name in part.names]
     return Changes(total=sum(part.total for part in parts), names=tuple(names[:max_names]))
 
 
-def lost_s(contents: Contents, end_s: float) -> int | None:
+def lost_history_s(contents: Contents, end_s: float) -> int | None:
     """Return how many seconds of the cluster's history a restore discards.
 
     The period runs from the newest lease renewal in the snapshot to ``end_s``, the Unix time until which the cluster
@@ -174,25 +176,25 @@ def lost_s(contents: Contents, end_s: float) -> int | None:
     return max(0, round(end_s - datetime.fromisoformat(contents.newest_renewal_utc).timestamp()))
 
 
-def returning_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[str, ...]:
+def deleted_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[str, ...]:
     """List the PersistentVolumes that were deleted after the snapshot, which a restore would bring back.
 
     Their disks may be gone, so each name is followed by the driver and the volume handle, if they are known.
     """
     handles = {volume.name: f"{volume.name} ({volume.driver} {volume.handle})" for volume in contents.volumes}
     deleted = next((row.deleted.names for row in rows if row.resource == VOLUMES), ())
-    return tuple(handles.get(name, name) for name in deleted[:TELLING_NAMES])
+    return tuple(handles.get(name, name) for name in deleted[:MAX_EXTERNAL_NAMES])
 
 
-def unseen(views: Mapping[str, HostFacts]) -> str:
+def explain_no_comparison(facts_by_host: Mapping[str, HostFacts]) -> str:
     """Explain that nothing was compared because no etcd member responds, and say when etcd last wrote, if known."""
     reason = "no member responds, so changes since the snapshot are unknown"
-    written_s, host = last_write(views)
+    written_s, host = last_database_write(facts_by_host)
     if not written_s:
         return reason
     return f"{reason}; etcd last wrote to its database at {format_utc(written_s)} (clock of {host})"
 
 
-def last_write(views: Mapping[str, HostFacts]) -> tuple[int, str]:
+def last_database_write(facts_by_host: Mapping[str, HostFacts]) -> tuple[int, str]:
     """Return the Unix time of the latest write to any member's database (0 if unknown), and the master's name."""
-    return max(((facts.volume.data_written_s, name) for name, facts in views.items()), default=(0, ""))
+    return max(((facts.volume.data_written_s, name) for name, facts in facts_by_host.items()), default=(0, ""))

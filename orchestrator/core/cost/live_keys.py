@@ -10,12 +10,12 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.model.call import Script
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 
-PAGE_KEYS = 10_000
+KEYS_PER_PAGE = 10_000
 """The number of keys per page. A page takes 2 MB on the host, about 300 kB on the wire, and 0.1 s of etcd's time."""
 
-KEYS_MAX = 10_000_000
+MAX_KEYS = 10_000_000
 """A bound that no real cluster reaches: etcd recommends at most 8 GiB, and an object takes about 1 kB or more."""
 
 FIRST_KEY = b"\0"
@@ -23,7 +23,7 @@ FIRST_KEY = b"\0"
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class KeyPage:
     """One page of live keys.
 
     Attributes:
@@ -35,32 +35,32 @@ class Page:
 
     keys: tuple[tuple[bytes, int], ...]
     revision: int
-    further: bytes | None
-    of_keys: int
+    next_key: bytes | None
+    remaining_count: int
 
 
-def member_to_ask(views: Mapping[str, HostFacts]) -> HostFacts | None:
+def newest_serving_member(facts_by_host: Mapping[str, HostFacts]) -> HostFacts | None:
     """Return the master whose etcd member has the highest revision among those that serve clients, or None."""
     serving = [
         facts
-        for facts in views.values()
+        for facts in facts_by_host.values()
         if facts.member.config and facts.member.live and facts.member.live.answers_clients
     ]
     return max(serving, key=lambda facts: facts.member.revision, default=None)
 
 
-def page_look(view: HostFacts, first: bytes, revision: int, most: int = PAGE_KEYS) -> Script:
+def key_page_query(facts: HostFacts, first_key: bytes, revision: int, limit: int = KEYS_PER_PAGE) -> Script:
     """Return the query for up to ``limit`` keys, starting at ``first_key``. A ``revision`` of 0 means the newest."""
-    assert view.member.config is not None
-    values = client_values(view.member.config) | {
-        "first": b64encode(first).decode(),
-        "limit": str(most),
+    assert facts.member.config is not None
+    values = client_values(facts.member.config) | {
+        "first": b64encode(first_key).decode(),
+        "limit": str(limit),
         "revision": str(revision),
     }
-    return Script(file="observe/live_keys.sh", values=values, timeout_s=timeouts.KEYS_S)
+    return Script(file="observe/live_keys.sh", values=values, timeout_s=timeouts.KEY_PAGE_S)
 
 
-def read_page(stdout: bytes) -> Page:
+def read_key_page(stdout: bytes) -> KeyPage:
     """Parse the output of ``key_page_query``.
 
     Raises ResponseError if the output is invalid, or with the member's error message if it refused the request.
@@ -68,17 +68,17 @@ def read_page(stdout: bytes) -> Page:
     response = read_range(stdout)
     keys = tuple((pair.key, pair.mod_revision) for pair in response.kvs)
     next_key = keys[-1][0] + b"\0" if keys and response.count > len(keys) else None
-    return Page(keys, response.revision, next_key, response.count)
+    return KeyPage(keys, response.revision, next_key, response.count)
 
 
-def refuse_endless(page: Page, before: int) -> None:
+def check_page_size(page: KeyPage, keys_read: int) -> None:
     """Raise ResponseError if a page has an implausible size, so that a faulty member cannot cause endless paging.
 
     ``keys_read`` is the number of keys in the previous pages.
     """
-    if before + page.of_keys > KEYS_MAX:
-        raise AnswerError(f"it reports more than {KEYS_MAX:,} keys")
-    if len(page.keys) > PAGE_KEYS:
-        raise AnswerError(f"a page has more than {PAGE_KEYS:,} keys")
-    if page.further and len(page.keys) != PAGE_KEYS:
-        raise AnswerError(f"a page has {len(page.keys):,} of {PAGE_KEYS:,} keys, but is not the last")
+    if keys_read + page.remaining_count > MAX_KEYS:
+        raise ResponseError(f"it reports more than {MAX_KEYS:,} keys")
+    if len(page.keys) > KEYS_PER_PAGE:
+        raise ResponseError(f"a page has more than {KEYS_PER_PAGE:,} keys")
+    if page.next_key and len(page.keys) != KEYS_PER_PAGE:
+        raise ResponseError(f"a page has {len(page.keys):,} of {KEYS_PER_PAGE:,} keys, but is not the last")

@@ -14,7 +14,7 @@ from typing import Any
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import to_int
-from orchestrator.core.timeouts import ANSWER_S
+from orchestrator.core.timeouts import API_REQUEST_S
 
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
 """Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
@@ -53,7 +53,7 @@ class ApiResponse:
     body: dict[str, Any] = field(default_factory=dict, repr=False)
 
     @property
-    def is_good(self) -> bool:
+    def is_success(self) -> bool:
         """Whether the status indicates success."""
         return 200 <= self.status < 300
 
@@ -66,7 +66,7 @@ class ApiResponse:
         return message if isinstance(message, str) and message else f"HTTP {self.status}"
 
 
-def read_answer(status: int, body: str) -> ApiResponse:
+def read_api_response(status: int, body: str) -> ApiResponse:
     """Build a response from an HTTP status and a JSON body."""
     with suppress(ValueError, RecursionError):
         document = json.loads(body)
@@ -81,7 +81,7 @@ FACTS = {"recover/ask.sh": "answers readyz unasked"}
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class ApiAccess:
     """The port, addresses and kubeconfig with which a host reaches its own API server."""
 
     port: int
@@ -90,14 +90,14 @@ class Door:
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class ResponseBatch:
     """The responses to one batch of requests. If there are none, ``fault`` gives the reason."""
 
-    answers: tuple[ApiResponse, ...] = ()
+    responses: tuple[ApiResponse, ...] = ()
     fault: str = ""
 
 
-def calls(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
+def batch_requests(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
     """Split requests into batches that are small enough for one run of the host script."""
     batch: list[ApiRequest] = []
     for request in requests:
@@ -111,33 +111,33 @@ def calls(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
         yield batch
 
 
-def ask_script(door: Door, requests: Sequence[ApiRequest]) -> Script:
+def api_request_script(access: ApiAccess, requests: Sequence[ApiRequest]) -> Script:
     """Return the host script that forwards these requests to the API server."""
     values: dict[str, str | tuple[str, ...]] = {
         "memory": "/run",
-        "port": str(door.port),
-        "addresses": " ".join(door.addresses),
-        "kubeconfig": door.kubeconfig,
-        "seconds": str(int(ANSWER_S)),
+        "port": str(access.port),
+        "addresses": " ".join(access.addresses),
+        "kubeconfig": access.kubeconfig,
+        "seconds": str(int(API_REQUEST_S)),
         "requests": "".join(
             f"{request.method} {request.media} {request.path}\n{request.text}\n" for request in requests
         ),
     }
-    return Script(file="recover/ask.sh", values=values, timeout_s=ANSWER_S * (len(requests) + 1))
+    return Script(file="recover/ask.sh", values=values, timeout_s=API_REQUEST_S * (len(requests) + 1))
 
 
-def read_answers(printed: str, expected: int) -> Answers:
+def read_response_batch(output: str, expected: int) -> ResponseBatch:
     """Parse the output of the host script, which should contain ``expected`` responses."""
-    facts = parse_facts(printed)
+    facts = parse_facts(output)
     if not facts.get("readyz", "").strip():
-        return Answers(fault="its API server does not respond")
+        return ResponseBatch(fault="its API server does not respond")
     if reason := facts.get("unasked", "").strip():
-        return Answers(fault=reason)
+        return ResponseBatch(fault=reason)
     responses = tuple(_responses_in(facts.get("answers", "").split("\n")))
-    return Answers(responses) if len(responses) == expected else Answers(fault="its response is incomplete")
+    return ResponseBatch(responses) if len(responses) == expected else ResponseBatch(fault="its response is incomplete")
 
 
 def _responses_in(lines: Iterable[str]) -> Iterator[ApiResponse]:
     """Parse lines that each consist of a JSON body followed by a three-digit HTTP status."""
     for line in filter(None, lines):
-        yield read_answer(to_int(line[-3:]), line[:-3])
+        yield read_api_response(to_int(line[-3:]), line[:-3])

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, node_name
 from orchestrator.core.hosts.network import is_loopback
-from orchestrator.core.hosts.static_pods import Part
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
@@ -19,7 +19,7 @@ NodeAddresses = Mapping[str, str]
 """The internal address of each Node, by Node name. The address is empty if the Node has none."""
 
 
-def complete(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
+def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
     """Return the inventory with each host's real runtime, Node and kubeconfig. ``nodes`` may be empty."""
     nodes_by_address: dict[str, list[str]] = {}
     for name, address in nodes.items():
@@ -30,13 +30,15 @@ def complete(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes
         updates = {
             "node": _find_node_name(host, facts, nodes, nodes_by_address),
             "units": host.units.model_copy(update={"runtime": runtime_unit(host, facts)}),
-            "paths": host.paths.model_copy(update={"kubeconfig": find_login(host, facts) or host.paths.kubeconfig}),
+            "paths": host.paths.model_copy(
+                update={"kubeconfig": find_kubeconfig(host, facts) or host.paths.kubeconfig}
+            ),
         }
         hosts.append(host if host.role is Role.BASTION else host.model_copy(update=updates))
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
 
-def as_planned(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
+def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
     """Fill in the runtimes and Node names that stopped hosts cannot report, from the inventory of a previous plan."""
     planned_hosts = {host.name: host for host in planned.hosts}
     hosts = []
@@ -45,7 +47,7 @@ def as_planned(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[
         # While a run holds the host's units down, keep the runtime that its plan named.
         shows_runtime = facts.kubelet.runtime and not facts.markers.hold
         units = host.units if shows_runtime else host.units.model_copy(update={"runtime": planned_host.units.runtime})
-        node = host.node if names_its_node(host, facts) else planned_host.node
+        node = host.node if is_node_name_known(host, facts) else planned_host.node
         hosts.append(host.model_copy(update={"node": node, "units": units}))
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
@@ -67,7 +69,7 @@ def runtime_unit(host: Host, facts: HostFacts) -> str:
     return runtime or declared
 
 
-def names_its_node(host: Host, facts: HostFacts) -> bool:
+def is_node_name_known(host: Host, facts: HostFacts) -> bool:
     """Return whether the host's Node is known without a list of the cluster's Nodes."""
     return bool(facts.kubelet.certified_name or facts.kubelet.configured_name) or host.node != host.name
 
@@ -91,7 +93,7 @@ def _find_node_name(
     return hostname if is_new_node and hostname else host.name
 
 
-def login_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
+def kubeconfig_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     """Return the kubeconfigs that may grant access to the host's API server, the best first.
 
     The controller-manager's user may list and watch everything, which is all that the verification does (Kubernetes,
@@ -99,12 +101,14 @@ def login_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     """
     if host.paths.kubeconfig != Paths().kubeconfig:
         return (host.paths.kubeconfig,)
-    flags = dict(flag for pod in facts.pods if pod.part is Part.CONTROLLER_MANAGER for flag in pod.flags)
+    flags = dict(
+        flag for pod in facts.pods if pod.part is ControlPlaneComponent.CONTROLLER_MANAGER for flag in pod.flags
+    )
     others = ("/etc/kubernetes/super-admin.conf", flags.get("kubeconfig", ""), "/root/.kube/config")
     return (host.paths.kubeconfig, *filter(is_host_path, others))
 
 
-def find_login(host: Host, facts: HostFacts) -> str:
+def find_kubeconfig(host: Host, facts: HostFacts) -> str:
     """Return the first candidate kubeconfig that works, or an empty string if none does."""
     usable = {path for path, fault in facts.needs.logins if not fault}
-    return next((path for path in login_candidates(host, facts) if path in usable), "")
+    return next((path for path in kubeconfig_candidates(host, facts) if path in usable), "")

@@ -8,21 +8,21 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
-from orchestrator.core.hosts.network import is_address, name_of
+from orchestrator.core.hosts.network import is_address, url_host
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.text import printable
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.nodes import Node, read_node
-from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 
-PAGE_NODES = 50
+NODES_PER_PAGE = 50
 """The number of Nodes in one page. A Node takes up to 50 kB, because it lists its images."""
 
-NODES_MAX = 20_000
+MAX_NODES = 20_000
 """The most Nodes that are read. Kubernetes supports 5,000."""
 
 NODE_BYTES = 1000
@@ -32,41 +32,43 @@ Members = Mapping[str, Sequence[str]]
 """The peer URLs of each member, by its ``member_key``."""
 
 
-def nodes_look(facts: HostFacts, after: str = "") -> Script:
+def nodes_query(facts: HostFacts, after: str = "") -> Script:
     """Return the query for one page of Nodes, starting after the Node named ``after``."""
     assert facts.member.config is not None
     prefix = f"{facts.api.etcd_prefix.rstrip('/')}/minions/".encode()
     values = client_values(facts.member.config) | {
         "first": b64encode(prefix + after.encode() + b"\0" * bool(after)).decode(),
         "end": b64encode(prefix[:-1] + b"0").decode(),  # "0" follows "/" in ASCII
-        "limit": str(PAGE_NODES),
+        "limit": str(NODES_PER_PAGE),
     }
-    return Script(file="observe/nodes.sh", values=values, timeout_s=timeouts.KEYS_S)
+    return Script(file="observe/nodes.sh", values=values, timeout_s=timeouts.KEY_PAGE_S)
 
 
 def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
     """Parse the page of Nodes that starts after the name ``after``, skipping Nodes that cannot be decoded.
 
-    Return the Nodes and the cursor for the next page, which is empty on the last page. Raises ``AnswerError``.
+    Return the Nodes and the cursor for the next page, which is empty on the last page. Raises ``ResponseError``.
     """
     if output.failure:
-        raise AnswerError(output.detail or str(output.failure))
+        raise ResponseError(output.detail or str(output.failure))
     page = read_range(output.stdout)
     nodes = []
     for pair in page.kvs:
-        if weight(pair.value) > WEIGHT_MAX // 2:  # the check of the whole response saw this value only as base64
-            raise AnswerError(TOO_HEAVY)
+        if (
+            estimate_parse_memory(pair.value) > MAX_PARSE_MEMORY_BYTES // 2
+        ):  # the check of the whole response saw this value only as base64
+            raise ResponseError(MEMORY_LIMIT_MESSAGE)
         try:
             nodes.append(read_node(pair.value))
         except ObjectError:
             continue
     last = page.kvs[-1].key.decode("utf-8", "replace").rpartition("/")[2] if page.kvs else ""
     if last <= after and page.kvs:
-        raise AnswerError("it returned the same page again")
+        raise ResponseError("it returned the same page again")
     return tuple(nodes), last if page.count > len(page.kvs) else ""
 
 
-def members_of(facts: HostFacts) -> Members:
+def known_members(facts: HostFacts) -> Members:
     """Return the members that this master knows of.
 
     If its member does not respond, use its configuration, which may lack members that were added later.
@@ -77,7 +79,7 @@ def members_of(facts: HostFacts) -> Members:
     return {name: (url,) for name, url in facts.member.config.initial_cluster.items()}
 
 
-def never_started(members: Members) -> tuple[str, ...]:
+def unstarted_member_notes(members: Members) -> tuple[str, ...]:
     """Return a note for each member that was added but never started.
 
     Such a member may have no host, so it is not listed as a master.
@@ -90,7 +92,7 @@ def never_started(members: Members) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Hosts:
+class DiscoveredHosts:
     """The hosts of a cluster by role. A host that has a Node is named after the Node."""
 
     masters: tuple[DraftHost, ...]
@@ -98,7 +100,7 @@ class Hosts:
     workers: tuple[DraftHost, ...] = ()
 
 
-def hosts_of(facts: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
+def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> DiscoveredHosts:
     """Assign a role to each host of the cluster.
 
     ``facts`` describes the master that was queried, and ``address`` is where the laptop reaches that master.
@@ -113,14 +115,14 @@ def hosts_of(facts: HostFacts, address: str, members: Members, nodes: Iterable[N
     workers = tuple(_draft_from_node(node) for node in others if not node.is_control_plane)
     api_hosts = tuple(_draft_from_node(node) for node in others if node.is_control_plane)
     known_addresses = {host.address for host in (*masters, *workers, *api_hosts)} | facts.machine.own_addresses
-    return Hosts(masters, (*api_hosts, *_api_servers_without_node(facts, known_addresses)), workers)
+    return DiscoveredHosts(masters, (*api_hosts, *_api_servers_without_node(facts, known_addresses)), workers)
 
 
 def _draft_master(
     facts: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]
 ) -> DraftHost:
     assert facts.member.config is not None
-    names, aliases = [name_of(url) for url in urls], facts.member.config.aliases
+    names, aliases = [url_host(url) for url in urls], facts.member.config.aliases
     candidates = [
         candidate for name in names for candidate in (*facts.machine.resolves.get(name, ()), aliases.get(name, name))
     ]

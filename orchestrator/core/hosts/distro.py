@@ -41,7 +41,7 @@ class Distro(Protocol):
         ...
 
     @property
-    def api_apart(self) -> bool:
+    def allows_separate_api_hosts(self) -> bool:
         """Whether API servers may run on hosts that have no etcd member."""
         ...
 
@@ -56,14 +56,14 @@ class Distro(Protocol):
         ...
 
     @property
-    def new_master(self) -> str:
+    def new_master_instructions(self) -> str:
         """Instructions for turning a blank machine into a master, worded as the end of a sentence for the operator.
 
         `{new}` stands for the new machine's name, and `{other}` for the name of a healthy master.
         """
         ...
 
-    def look_at_host(self, host: Host) -> Script:
+    def host_query(self, host: Host) -> Script:
         """Return the first query, which gathers all facts that need no prior knowledge of the host."""
         ...
 
@@ -71,7 +71,7 @@ class Distro(Protocol):
         """Parse the output of the first query. The result has no volume facts; ``faults`` lists read errors."""
         ...
 
-    def look_at_volume(self, host: Host, facts: HostFacts) -> Script | None:
+    def volume_query(self, host: Host, facts: HostFacts) -> Script | None:
         """Return the second query, which examines the data volume, or None if the first query found no volume."""
         ...
 
@@ -79,41 +79,41 @@ class Distro(Protocol):
         """Return ``host_facts`` completed with the output of the second query."""
         ...
 
-    def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the units to stop before etcd, as groups in stop order. The units of a group are stopped together."""
         ...
 
-    def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the units to stop with or after etcd, as groups in stop order."""
         ...
 
-    def withdraw_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def remove_api_manifests(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that stops the static pods of the API server and controllers, or None if none is needed.
 
         The script moves their manifests out of kubelet's directory, into a directory that is named after ``run``.
         """
         ...
 
-    def withdraw_etcd(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def remove_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves etcd's manifest out of kubelet's directory, or None if none is needed."""
         ...
 
-    def ender(self, host: Host) -> str:
+    def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that stops the containers of static pods, or an empty string if systemd stops everything."""
         ...
 
-    def admit(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+    def restore_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves etcd's manifest back before any unit starts, or None if it was not moved."""
         ...
 
-    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the configuration, certificates and keys that are needed to rebuild this host.
 
         Some of the files and directories may not exist.
         """
         ...
 
-    def specification(self, host: Host) -> Script | None:
+    def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the cluster specification of a vendor's agent, or None without an agent.
 
         The specification may contain secrets.
@@ -124,7 +124,7 @@ class Distro(Protocol):
         """Return the script that takes a safety snapshot of the member on this host."""
         ...
 
-    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
         ...
 
@@ -135,7 +135,7 @@ class Distro(Protocol):
         """
         ...
 
-    def start(self, host: Host, facts: HostFacts) -> Exec:
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
         ...
 

@@ -63,7 +63,7 @@ def _fingerprints(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict
     }
 
 
-def keys_for(rules: Iterable[EncryptionRule], group: str, resource: str) -> set[str]:
+def decryption_keys(rules: Iterable[EncryptionRule], group: str, resource: str) -> set[str]:
     """Return the keys with which the API server can read a resource. The most specific pattern wins."""
     rules = tuple(rules)
     for pattern in (f"{resource}.{group}".rstrip("."), f"*.{group}", "*.*"):

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.text import to_int
 
-QUOTA_BYTES = 2 << 30
+DEFAULT_QUOTA_BYTES = 2 << 30
 """etcd's default database quota (etcd 3.4 to 3.7, server/storage/quota.go)."""
 NO_QUOTA_BYTES = 1 << 62
 
@@ -67,7 +67,7 @@ class EtcdConfig:
     program: str = ""
     join_flags: tuple[str, ...] = ()
     seeks_member: bool = False
-    quota_bytes: int = QUOTA_BYTES
+    quota_bytes: int = DEFAULT_QUOTA_BYTES
     forces_new_cluster: bool = False
     checks_peers: bool = False
     other_peer_urls: tuple[str, ...] = ()

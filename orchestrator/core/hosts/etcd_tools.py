@@ -8,13 +8,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-from orchestrator.etcd.versions import minor, parts, restores_for
+from orchestrator.etcd.versions import can_restore_for, minor_version, split_version
 
 _WITHOUT_ETCDUTL = re.compile(r":v?3\.6\.[0-4]-[0-9]+(@|$)")
 """Matches Kubernetes' etcd images 3.6.0 to 3.6.4. They contain only etcdctl, which cannot restore in 3.6."""
 
 
-class ToolPlace(StrEnum):
+class ToolLocation(StrEnum):
     """Where a restore tool was found, in order of preference."""
 
     HOST = "host"
@@ -23,7 +23,7 @@ class ToolPlace(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Tool:
+class RestoreTool:
     """One restore tool.
 
     Attributes:
@@ -31,61 +31,63 @@ class Tool:
         version: The tool's version; empty for a tool in an image.
     """
 
-    place: ToolPlace
+    place: ToolLocation
     path: str
     version: str = ""
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """A description of the tool for messages."""
         descriptions = {
-            ToolPlace.HOST: self.path,
-            ToolPlace.RUNNING: f"{self.path} from etcd's container",
-            ToolPlace.IMAGE: f"the restore tool of the image {self.path}",
+            ToolLocation.HOST: self.path,
+            ToolLocation.RUNNING: f"{self.path} from etcd's container",
+            ToolLocation.IMAGE: f"the restore tool of the image {self.path}",
         }
         return descriptions[self.place] + (f" ({self.version})" if self.version else "")
 
 
-def parse_tools(text: str) -> tuple[Tool, ...]:
+def parse_tools(text: str) -> tuple[RestoreTool, ...]:
     """Parse the `PLACE VERSION PATH` lines of ``templates/host/lib/restore_tools.sh``. An image has the version `-`."""
     tools = []
     for line in text.splitlines():
         location, _, rest = line.partition(" ")
         version, _, path = rest.partition(" ")
-        if location in tuple(ToolPlace) and path:
-            tools.append(Tool(ToolPlace(location), path, "" if version == "-" else version))
+        if location in tuple(ToolLocation) and path:
+            tools.append(RestoreTool(ToolLocation(location), path, "" if version == "-" else version))
     return tuple(tools)
 
 
-def best_tool(tools: Iterable[Tool], etcd_version: str) -> Tool | None:
+def best_tool(tools: Iterable[RestoreTool], etcd_version: str) -> RestoreTool | None:
     """Return the first tool that can restore for this etcd, preferring tools of the same minor version."""
     compatible = [tool for tool in tools if can_restore(tool, etcd_version)]
-    same_minor = [tool for tool in compatible if tool.version and minor(tool.version) == minor(etcd_version)]
+    same_minor = [
+        tool for tool in compatible if tool.version and minor_version(tool.version) == minor_version(etcd_version)
+    ]
     return next(iter(same_minor or compatible), None)
 
 
-def can_restore(tool: Tool, etcd_version: str) -> bool:
+def can_restore(tool: RestoreTool, etcd_version: str) -> bool:
     """Return whether the tool has `snapshot restore`, and this etcd version can use the result.
 
     etcdctl has the command up to 3.5 (etcd, CHANGELOG-3.6), and etcdutl from 3.5 on. If either version is unknown, the
     tool is assumed to work.
     """
-    version, server = minor(tool.version), minor(etcd_version)
-    if tool.place is ToolPlace.IMAGE and _WITHOUT_ETCDUTL.search(tool.path):
+    version, server = minor_version(tool.version), minor_version(etcd_version)
+    if tool.place is ToolLocation.IMAGE and _WITHOUT_ETCDUTL.search(tool.path):
         return False
     if version and version >= (3, 6) and posixpath.basename(tool.path).startswith("etcdctl"):
         return False
-    return not version or not server or restores_for(version, server)
+    return not version or not server or can_restore_for(version, server)
 
 
-def can_bump(tool: Tool, etcd_version: str) -> bool:
+def can_bump(tool: RestoreTool, etcd_version: str) -> bool:
     """Return whether the tool's `snapshot restore` has `--bump-revision` and `--mark-compacted`.
 
     etcdctl has these options from 3.4.27 and 3.5.10 on. etcdutl has them from 3.5.10 and 3.6.0-rc.0 on, but not in
     3.6.0-alpha.0 (etcd, CHANGELOG-3.4, -3.5 and -3.6). A tool in etcd's image has the same version as etcd.
     """
-    text = tool.version or (etcd_version if tool.place is ToolPlace.IMAGE else "")
-    version = parts(text)
+    text = tool.version or (etcd_version if tool.place is ToolLocation.IMAGE else "")
+    version = split_version(text)
     if not version or "-alpha" in text or "-beta" in text:
         return False
     return version >= {(3, 4): (3, 4, 27), (3, 5): (3, 5, 10)}.get(version[:2], (3, 6, 0))

@@ -9,15 +9,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.etcd_tools import Tool
+from orchestrator.core.hosts.etcd_tools import RestoreTool
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.hosts.static_pods import StaticPod
-from orchestrator.core.hosts.trust import StartNeeds, Trust
+from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.timeouts import BEAT_S
+from orchestrator.core.timeouts import HEARTBEAT_S
 from orchestrator.etcd import versions
 
-SILENT_S = 4 * BEAT_S
+STALE_HEARTBEAT_S = 4 * HEARTBEAT_S
 """A claim's heartbeat is stale after four missed beats. Its holder may still be alive, so a new attempt first settles
 the holder's steps and fences it off."""
 
@@ -89,7 +89,7 @@ class LiveMember:
     api_servers: tuple[str, ...] = ()
     clients: tuple[str, ...] = ()
     learners: frozenset[str] = frozenset()
-    wants_user: bool = False
+    requires_user: bool = False
     ids: dict[str, str] = field(default_factory=dict)
     alarms: tuple[str, ...] | None = ()
     used_bytes: int = 0
@@ -123,7 +123,7 @@ class Claim:
     @property
     def is_held(self) -> bool:
         """Whether the holder may still be running, judged by its heartbeat, which is due every 15 s."""
-        return self.silent_s is not None and self.silent_s < SILENT_S
+        return self.silent_s is not None and self.silent_s < STALE_HEARTBEAT_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +165,7 @@ class MachineFacts:
     hosts_file: str = ""
     state_disk: Disk | None = None
     noexec: bool = False
-    open_to_state: tuple[str, ...] = ()
+    unsafe_state_paths: tuple[str, ...] = ()
     sudo_logs: bool = False
     versions: dict[str, tuple[int, int]] = field(default_factory=dict)
     runtimes: dict[str, str] = field(default_factory=dict)
@@ -225,12 +225,12 @@ class MemberFacts:
     manifest_sha256: str = ""
     other_data: str = ""
     other_source: str = ""
-    tools: tuple[Tool, ...] = ()
+    tools: tuple[RestoreTool, ...] = ()
     trust: Trust = field(default_factory=Trust)
     missing_certificates: tuple[str, ...] = ()
     installed: str = ""
     live: LiveMember | None = None
-    is_newborn: bool = False
+    started_new_cluster: bool = False
     refusal: str = ""
     etcdctl: str = ""
 
@@ -254,7 +254,7 @@ class MemberFacts:
         """The version that the member reports, or else that of its binary or image; empty if none is known."""
         if self.live:
             return self.live.version
-        return self.installed or versions.of_image(self.config.image if self.config else "")
+        return self.installed or versions.image_version(self.config.image if self.config else "")
 
     @property
     def cluster_id(self) -> str:
@@ -300,16 +300,16 @@ class HostFacts:
     member: MemberFacts = MemberFacts()
     api: ApiServerFacts = ApiServerFacts()
     pods: tuple[StaticPod, ...] = ()
-    named: tuple[str, ...] = ()
-    needs: StartNeeds = field(default_factory=StartNeeds)
+    referenced_files: tuple[str, ...] = ()
+    needs: StartRequirements = field(default_factory=StartRequirements)
     markers: RunMarkers = RunMarkers()
     faults: tuple[Finding, ...] = ()
-    unfit: tuple[Finding, ...] = ()
+    unmet_prerequisites: tuple[Finding, ...] = ()
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
 
 
-def owner_of(facts: HostFacts, all_masters: Iterable[HostFacts]) -> str:
+def restored_data_owner(facts: HostFacts, all_masters: Iterable[HostFacts]) -> str:
     """Return the `UID:GID MODE LABEL` that the restored data must have on this master.
 
     This is the owner of the old data. If the old data is gone, it is the owner on the other masters, or an empty string

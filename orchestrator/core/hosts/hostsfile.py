@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address
+from orchestrator.core.hosts.network import is_loopback, needs_resolving, peer_address, url_host
 from orchestrator.core.inventory.inventory import Host
 
 
@@ -18,7 +18,7 @@ def peer_names(masters: Mapping[str, Host], facts_by_host: Mapping[str, HostFact
     names: dict[str, str] = {}
     for name, host in masters.items():
         etcd = facts_by_host[name].member.config
-        if etcd and needs_resolving(peer := name_of(etcd.peer_url)):
+        if etcd and needs_resolving(peer := url_host(etcd.peer_url)):
             is_translated = host.address in facts_by_host[name].machine.resolves.get(peer, ())  # may be a NAT gateway
             names[peer] = host.address if is_translated else peer_address(host, facts_by_host[name])
     return names
@@ -29,7 +29,7 @@ def needed_names(facts: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
 
     The master's own name is left out if it resolves to a loopback address there, which is the default on Debian.
     """
-    own = name_of(facts.member.config.peer_url) if facts.member.config else ""
+    own = url_host(facts.member.config.peer_url) if facts.member.config else ""
     own_is_loopback = any(is_loopback(address) for address in facts.machine.resolves.get(own, ()))
     return {name: address for name, address in names.items() if not (name == own and own_is_loopback)}
 
@@ -42,12 +42,12 @@ def missing_names(facts: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def block_for(missing: Mapping[str, str]) -> str:
+def hosts_file_block(missing: Mapping[str, str]) -> str:
     """Return the lines to insert between this program's two marker lines in the hosts file."""
     return "\n".join(f"{address}\t{name}" for name, address in sorted(missing.items()))
 
 
-def removable(facts: HostFacts, missing: Mapping[str, str]) -> bool:
+def can_remove_hosts_block(facts: HostFacts, missing: Mapping[str, str]) -> bool:
     """Return whether the added hosts file entries can be removed after the restore.
 
     They can if the member's pod resolves the names itself, or if the member had a quorum without them.

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
-class HttpAnswer:
+class RawHttpResponse:
     """An HTTP response. Status 0 means that there was no response. Header names are in lower case."""
 
     status: int = 0
@@ -15,13 +15,13 @@ class HttpAnswer:
     body: str = ""
 
 
-def parse_http(text: str) -> HttpAnswer:
+def parse_http(text: str) -> RawHttpResponse:
     """Parse a status line, headers and a body. Text that is not an HTTP response gives status 0."""
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
     lines = head.splitlines()
     match = re.match(r"HTTP/\S+ (\d{3})", lines[0]) if lines else None
     if not match:
-        return HttpAnswer()
+        return RawHttpResponse()
     pairs = (line.partition(":") for line in lines[1:])
     headers = {name.strip().lower(): value.strip() for name, _, value in pairs}
-    return HttpAnswer(int(match[1]), headers, body)
+    return RawHttpResponse(int(match[1]), headers, body)

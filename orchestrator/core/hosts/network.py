@@ -15,17 +15,17 @@ SSH_PORT = 22
 _ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # destination and mask
 
 
-def name_of(url: str) -> str:
+def url_host(url: str) -> str:
     """Return the host name or IP address in a URL."""
     return urlsplit(url).hostname or ""
 
 
-def port_of(url: str) -> int:
+def url_port(url: str) -> int:
     """Return the port of a URL, or the default port of its scheme."""
     return urlsplit(url).port or (443 if url.startswith("https:") else 80)
 
 
-def ports_in(urls: str) -> frozenset[int]:
+def url_ports(urls: str) -> frozenset[int]:
     """Return the explicit ports of all URLs in a text."""
     return frozenset(int(port) for port in re.findall(r":([0-9]{1,5})/?(?=[,;\s]|$)", urls))
 
@@ -81,7 +81,7 @@ def peer_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
     preferences = [{host.address}]
     if etcd := facts.member.config:
         ssh = set() if etcd.address in own - {host.address} else {host.address}
-        peer = {name_of(etcd.peer_url), *facts.machine.resolves.get(name_of(etcd.peer_url), ())}
+        peer = {url_host(etcd.peer_url), *facts.machine.resolves.get(url_host(etcd.peer_url), ())}
         peer_choices = [
             peer & {etcd.address},
             peer & facts.machine.routed_addresses,
@@ -96,7 +96,7 @@ def _sort_ipv4_first(addresses: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(addresses, key=lambda address: (":" in address, ipaddress.ip_address(address))))
 
 
-def ssh_places(host: Host, facts: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
+def ssh_endpoints(host: Host, facts: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
     """Return the addresses and ports at which other masters may reach this master's sshd, the likeliest first.
 
     The address that the laptop uses may be that of a NAT gateway. Loopback addresses are left out, because another host

@@ -18,15 +18,15 @@ from orchestrator.core.hosts.host_facts import (
     VolumeFacts,
 )
 from orchestrator.core.hosts.kubelet import parse_kubelet
-from orchestrator.core.hosts.needs import read_needs
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
-from orchestrator.core.hosts.open_parts import parse_open_parts
-from orchestrator.core.hosts.parse_member import parse_live, parse_trust
+from orchestrator.core.hosts.parse_member import parse_live_member, parse_trust
+from orchestrator.core.hosts.start_requirements import read_start_requirements
+from orchestrator.core.hosts.unsafe_paths import parse_unsafe_paths
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
 from orchestrator.core.text import printable, to_int
-from orchestrator.formats import NEWER, NewerFormatError, check_format
+from orchestrator.formats import NEWER_RELEASE_MESSAGE, NewerFormatError, check_format
 
 FACTS = {
     "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
@@ -63,7 +63,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         resolves=parse_names(facts.get("names", "")),
         hosts_file=facts.get("hosts", ""),
         state_disk=parse_disk(facts.get("state_disk", "")),
-        open_to_state=parse_open_parts(facts.get("open_to_state", "")),
+        unsafe_state_paths=parse_unsafe_paths(facts.get("open_to_state", "")),
         noexec="noexec" in facts.get("state_options", "").strip().rpartition("\n")[2].split(","),
         live_restore=bool(facts.get("live_restore", "").strip()),
         selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",
@@ -106,12 +106,12 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
     )
     member = replace(
-        at_real_paths(host_facts.member, facts.get("real_paths", "")),
+        with_real_paths(host_facts.member, facts.get("real_paths", "")),
         missing_certificates=tuple(facts.get("missing_certificates", "").split()),
         tools=parse_tools(facts.get("tools", "")),
         trust=parse_trust(facts),
         installed=facts.get("etcd_version", "").strip(),
-        live=parse_live(facts),
+        live=parse_live_member(facts),
         refusal=printable(facts.get("refusal", "")[:300]),
         etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
     )
@@ -120,10 +120,10 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         sudo_logs=any(not option.startswith("!") for option in facts.get("sudo_logs", "").split()),
         versions=parse_versions(facts.get("versions", "")),
     )
-    return replace(host_facts, machine=machine, volume=volume, member=member, needs=read_needs(facts))
+    return replace(host_facts, machine=machine, volume=volume, member=member, needs=read_start_requirements(facts))
 
 
-def at_real_paths(member: MemberFacts, text: str) -> MemberFacts:
+def with_real_paths(member: MemberFacts, text: str) -> MemberFacts:
     """Return the member with the symbolic links in its paths resolved, so that renames stay on the data's disk."""
     paths = dict(line.split(" ", 1) for line in text.splitlines() if " /" in line)
     if member.config is None or not paths:
@@ -164,13 +164,13 @@ def parse_units(text: str) -> dict[str, str]:
     return units
 
 
-def parse_claim(text: str, silent_s: str) -> Claim:
+def parse_claim(text: str, heartbeat_age: str) -> Claim:
     """Parse a claim's JSON line. A line that cannot be read still means that somebody has claimed the host.
 
     ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the holder has exited.
     """
-    age_s: int | None = int(silent_s) if _SECONDS.fullmatch(silent_s.strip()) else 0
-    if silent_s.strip() == "ended":
+    age_s: int | None = int(heartbeat_age) if _SECONDS.fullmatch(heartbeat_age.strip()) else 0
+    if heartbeat_age.strip() == "ended":
         age_s = None
     try:
         claim = json.loads(text)
@@ -180,7 +180,7 @@ def parse_claim(text: str, silent_s: str) -> Claim:
         if run := parse_run(str(claim["run"])):
             return Claim(run, attempt, laptop, taken_at, age_s)
     except NewerFormatError:
-        return Claim("unknown", "", f"unknown (its claim is {NEWER})", "an unknown time", age_s)
+        return Claim("unknown", "", f"unknown (its claim is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
     except (ValueError, KeyError, AttributeError, RecursionError):
         pass
     return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)

@@ -10,7 +10,7 @@ from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.hosts.trust import Trust, parse_certificates
 from orchestrator.etcd.members import (
-    AnswerError,
+    ResponseError,
     Status,
     parse_hash_kv,
     parse_health,
@@ -32,7 +32,7 @@ _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 
 
-def parse_live(facts: dict[str, str]) -> LiveMember | None:
+def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
     """Parse one member's responses on its peer and client ports. Return None if the peer port did not respond."""
     peer, version, health = (
         parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "client_health")
@@ -50,17 +50,17 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
             has_quorum=bool(health.body) and parse_health(health.body).healthy,
             kube_system_uid=_uid(parse_http(facts.get("kube_system", "")).body),
             api_servers=_key_basenames(parse_http(facts.get("api_leases", "")).body),
-            wants_user=any(message in facts.get("kube_system", "") for message in _AUTH_ERRORS),
+            requires_user=any(message in facts.get("kube_system", "") for message in _AUTH_ERRORS),
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
             alarms=_alarms(facts),
             used_bytes=status.used_bytes if (status := _status(facts)) else 0,
         )
-    except AnswerError:
+    except ResponseError:
         return None
 
 
 def _status(facts: dict[str, str]) -> Status | None:
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_status(parse_http(facts.get("client_status", "")).body)
     return None
 
@@ -71,7 +71,7 @@ def _alarms(facts: dict[str, str]) -> tuple[str, ...] | None:
         return _alarms_in(" ".join(status.errors))
     if "client_alarms" not in facts:
         return ()
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         health = parse_health(parse_http(facts["client_alarms"]).body)
         if health.healthy or health.reason:
             return _alarms_in(health.reason)
@@ -88,9 +88,9 @@ def _revision(facts: dict[str, str]) -> int:
         return max(0, int(float(facts.get("client_revision", "").partition(" ")[2])))
     if status := _status(facts):
         return status.revision
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_range(parse_http(facts.get("kube_system", "")).body).revision
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_hash_kv(parse_http(facts.get("peer_hashkv", "")).body).revision
     return 0
 
@@ -100,7 +100,7 @@ def _uid(body: str) -> str | None:
     try:
         response = parse_range(body)
         return read_uid(response.kvs[0].value) if response.kvs else None
-    except (AnswerError, ObjectError):
+    except (ResponseError, ObjectError):
         return None
 
 
@@ -108,7 +108,7 @@ def _key_basenames(body: str) -> tuple[str, ...]:
     """Return the last path component of each key in a range response, or nothing if the response is unreadable."""
     try:
         return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in parse_range(body).kvs)
-    except AnswerError:
+    except ResponseError:
         return ()
 
 

@@ -2,32 +2,32 @@
 
 from __future__ import annotations
 
+from orchestrator.core.hosts.compression import decompress_output
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.network import api_addresses
-from orchestrator.core.hosts.packed import unpack
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES
-from orchestrator.etcd.members import AnswerError, Range, parse_range
-from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.etcd.members import Range, ResponseError, parse_range
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 
-NAMES_BYTES_MAX = 24 << 20
+MAX_NAMES_BYTES = 24 << 20
 """The memory limit for the names that are collected across all pages of a range."""
 
 
-class Names:
+class NameBudget:
     """Tracks the memory used by collected names, because a faulty host could report millions of them."""
 
     def __init__(self) -> None:
         self.used_bytes = 0
 
-    def keep(self, name: str, entry_bytes: int) -> None:
-        """Count a name plus ``entry_bytes`` of related data. Raises ``AnswerError`` if the limit is exceeded."""
+    def charge(self, name: str, entry_bytes: int) -> None:
+        """Count a name plus ``entry_bytes`` of related data. Raises ``ResponseError`` if the limit is exceeded."""
         self.used_bytes += len(name) * (1 if name.isascii() else 4) + entry_bytes
-        if self.used_bytes > NAMES_BYTES_MAX:
-            raise AnswerError(f"the names in its keys take more than {NAMES_BYTES_MAX >> 20} MiB")
+        if self.used_bytes > MAX_NAMES_BYTES:
+            raise ResponseError(f"the names in its keys take more than {MAX_NAMES_BYTES >> 20} MiB")
 
 
 def peer_values(etcd: EtcdConfig) -> dict[str, str]:
@@ -59,7 +59,7 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
     }
 
 
-def api_values(host: Host, facts: HostFacts, run: str) -> Values:
+def api_values(host: Host, facts: HostFacts, run: str) -> ScriptValues:
     """Return the script values for queries to the host's API server during the given run."""
     return {
         "port": str(facts.api.port),
@@ -72,14 +72,14 @@ def api_values(host: Host, facts: HostFacts, run: str) -> Values:
 def read_range(stdout: bytes) -> Range:
     """Parse etcd's response to a range request, which may be compressed.
 
-    Raises ``AnswerError``, with the member's own message if it refused the request.
+    Raises ``ResponseError``, with the member's own message if it refused the request.
     """
-    decompressed = b"".join(unpack(memoryview(stdout), MAX_OUTPUT_BYTES))
-    if weight(decompressed) > WEIGHT_MAX:
-        raise AnswerError(TOO_HEAVY)
+    decompressed = b"".join(decompress_output(memoryview(stdout), MAX_OUTPUT_BYTES))
+    if estimate_parse_memory(decompressed) > MAX_PARSE_MEMORY_BYTES:
+        raise ResponseError(MEMORY_LIMIT_MESSAGE)
     response = parse_http(decompressed.decode("utf-8", "replace"))
     if not response.status:
-        raise AnswerError("no response on its client port")
+        raise ResponseError("no response on its client port")
     if response.status != 200:
-        raise AnswerError(f"its response is HTTP {response.status}: {' '.join(response.body.split())[:200]}")
+        raise ResponseError(f"its response is HTTP {response.status}: {' '.join(response.body.split())[:200]}")
     return parse_range(response.body)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 
-class Part(StrEnum):
+class ControlPlaneComponent(StrEnum):
     """A component of the control plane. The value is the name of its binary."""
 
     API_SERVER = "kube-apiserver"
@@ -17,7 +17,7 @@ class Part(StrEnum):
     ETCD = "etcd"
 
 
-CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
+CONTROLLERS = (ControlPlaneComponent.CONTROLLER_MANAGER, ControlPlaneComponent.SCHEDULER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class StaticPod:
     """
 
     path: str
-    part: Part | None = None
+    part: ControlPlaneComponent | None = None
     name: str = ""
     namespace: str = ""
     images: tuple[str, ...] = ()
@@ -51,7 +51,7 @@ class StaticPod:
         return posixpath.basename(self.path)
 
 
-def files_of(pods: Iterable[StaticPod], *parts: Part) -> tuple[str, ...]:
+def manifest_names(pods: Iterable[StaticPod], *parts: ControlPlaneComponent) -> tuple[str, ...]:
     """Return the file names of the manifests of these components, in the order of the components."""
     all_pods = tuple(pods)
     return tuple(dict.fromkeys(pod.file for part in parts for pod in all_pods if pod.part is part))

@@ -51,7 +51,7 @@ class Trust:
 
 
 @dataclass(frozen=True, slots=True)
-class StartNeeds:
+class StartRequirements:
     """What a host's control plane needs in order to start again. All fields are empty if this was not queried.
 
     Attributes:

@@ -11,18 +11,25 @@ from collections import ChainMap
 from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from dataclasses import replace
 
-from orchestrator.core.inventory.ansible_groups import VAULT, Groups
-from orchestrator.core.inventory.draft import Bastions, Draft, DraftHost, cluster_name, name_for
+from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory
+from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name, to_valid_name
 from orchestrator.core.inventory.login import Login
-from orchestrator.core.inventory.ssh_arguments import Options, config_file, names_of, parse_options, take, take_jumps
+from orchestrator.core.inventory.ssh_arguments import (
+    SshOptions,
+    option_names,
+    parse_options,
+    pop_jumps,
+    pop_option,
+    to_config_setting,
+)
 from orchestrator.core.inventory.values import is_user_name
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError
 
 # Patterns for the group names that stand for each role.
-CONTROL_PLANE = r"control_?planes?|masters?|controllers?"
-WORKERS = r"workers?|nodes?"
-ETCD = r"etcds?"
+CONTROL_PLANE_PATTERN = r"control_?planes?|masters?|controllers?"
+WORKERS_PATTERN = r"workers?|nodes?"
+ETCD_PATTERN = r"etcds?"
 _BASTIONS = r"bastions?"
 _SUFFIX = r"(_(nodes?|hosts?|servers?|ips?|addresses))?"
 _REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
@@ -52,23 +59,23 @@ def names_for_role(names: Iterable[str], role: str) -> list[str]:
     return []
 
 
-def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tuple[str, ...]]:
+def draft_from_ansible(inventory: AnsibleInventory, name: str, distribution: str) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a warning for each host whose address could not be resolved.
 
     ``name`` is the cluster's name; if it is empty, a name is derived from the masters' names.
     Raises UsageError if the inventory has no master.
     """
-    control_plane, etcd = _hosts_with_role(inventory, CONTROL_PLANE), _hosts_with_role(inventory, ETCD)
+    control_plane, etcd = _hosts_with_role(inventory, CONTROL_PLANE_PATTERN), _hosts_with_role(inventory, ETCD_PATTERN)
     if not etcd and not control_plane:
         group_names = join_names(sorted(inventory.groups.keys() - {"all"}))
         raise UsageError(
             f"no group names the masters (expected etcd or kube_control_plane; the file has {group_names})"
         )
     roles: dict[str, str] = {}
-    workers = _hosts_with_role(inventory, WORKERS)
+    workers = _hosts_with_role(inventory, WORKERS_PATTERN)
     for role, hosts in (("masters", etcd or control_plane), ("api_servers", control_plane), ("workers", workers)):
         roles |= {host: role for host in hosts if host not in roles}
-    variables = inventory.variables()
+    variables = inventory.variables_by_host()
     readers = {host: _HostReader(host, variables[host]) for host in roles}
     routes = {host: reader.route() for host, reader in readers.items()}
     # kubespray sends every connection through the host that is called `bastion`.
@@ -79,7 +86,7 @@ def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tu
         readers[bastion_names[0]] = _HostReader(bastion_names[0], variables[bastion_names[0]])
         bastion_route = readers[bastion_names[0]].route()
         routes = {host: (*bastion_route, *route) for host, route in routes.items()}
-    bastions = Bastions(roles)
+    bastions = BastionCollector(roles)
     drafts = {host: replace(route[-1], jump=bastions.add(route[:-1])) for host, route in routes.items()}
     aliases = _find_aliases(drafts)
 
@@ -87,7 +94,7 @@ def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tu
         return tuple(draft for host, draft in drafts.items() if roles[host] == role and host not in aliases)
 
     draft = Draft(
-        cluster=name or cluster_name(hosts_in("masters")),
+        cluster=name or derive_cluster_name(hosts_in("masters")),
         distribution=distribution,
         login=Login("", "", None),
         key="",
@@ -106,7 +113,7 @@ def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tu
     return draft.with_defaults(), tuple(reader.address_warning for reader in readers.values() if reader.address_warning)
 
 
-def _hosts_with_role(inventory: Groups, role: str) -> list[str]:
+def _hosts_with_role(inventory: AnsibleInventory, role: str) -> list[str]:
     groups = names_for_role(inventory.groups, role)
     return list(dict.fromkeys(host for group in groups for host in inventory.members(group)))
 
@@ -124,12 +131,12 @@ def _find_aliases(hosts: Mapping[str, DraftHost]) -> dict[str, str]:
     return {name: first_name for name, first_name in first_names.items() if first_name != name}
 
 
-def _hosts_used_as_bastions(variables: Mapping[str, Mapping[str, str]], bastions: Bastions) -> set[str]:
+def _hosts_used_as_bastions(variables: Mapping[str, Mapping[str, str]], bastions: BastionCollector) -> set[str]:
     addresses = {bastion.address for bastion in bastions.hosts}
     return {host for host, host_variables in variables.items() if host_variables.get("ansible_host", host) in addresses}
 
 
-def _describe_hosts_without_role(inventory: Groups, hosts: set[str]) -> Iterator[str]:
+def _describe_hosts_without_role(inventory: AnsibleInventory, hosts: set[str]) -> Iterator[str]:
     """Yield a note for each group that contains some of ``hosts``. Each host is mentioned only once."""
     for name in sorted(inventory.groups, key=lambda name: (name in ("all", "ungrouped"), name)):
         if members := [host for host in inventory.groups[name].hosts if host in hosts]:
@@ -166,24 +173,24 @@ class _HostReader:
     def route(self) -> tuple[DraftHost, ...]:
         """Return the host's bastions, starting with the one nearest to the laptop, followed by the host itself."""
         options = self._ssh_options()
-        user, port = take(options, "user"), take(options, "port")
+        user, port = pop_option(options, "user"), pop_option(options, "port")
         if user and not is_user_name(user):
             user, self.left_out["the user"] = "", "not a login name"
         if port and not (re.fullmatch(r"[0-9]{1,5}", port) and 0 < int(port) < 65536):
             port, self.left_out["the port"] = "", "not a number from 1 to 65535"
         node = self._value("kube_override_hostname", "k8s_nodename")
-        known_hosts = take(options, "userknownhostsfile").split()
+        known_hosts = pop_option(options, "userknownhostsfile").split()
         host = DraftHost(
             self.name,
-            take(options, "hostname") or self._address(),
+            pop_option(options, "hostname") or self._address(),
             user=user,
             port=int(port) if port else None,
-            key=take(options, "identityfile"),
-            node=name_for(node) if node and node != self.name else "",
-            config=config_file(take(options, "-F")),
+            key=pop_option(options, "identityfile"),
+            node=to_valid_name(node) if node and node != self.name else "",
+            config=to_config_setting(pop_option(options, "-F")),
             known_hosts=tuple(path for path in known_hosts if path not in ("/dev/null", "none")),
         )
-        jumps = take_jumps(options, host.config)
+        jumps = pop_jumps(options, host.config)
         self._record_untranslated(options)
         return (*jumps, host)
 
@@ -198,7 +205,7 @@ class _HostReader:
             self.left_out["ip"] = "without ansible_host, Ansible connects to the host's name"
         return address or self.name
 
-    def _ssh_options(self) -> Options:
+    def _ssh_options(self) -> SshOptions:
         """Return the host's ssh options, in the order in which Ansible passes them."""
         words = self._split_arguments("ansible_ssh_args")
         for flag, value in (
@@ -231,7 +238,7 @@ class _HostReader:
             if not match or not self._variables.get(match[1]) or len(value) > _MAX_VALUE_LENGTH:
                 break
             value = value[: match.start()] + self._variables[match[1]] + value[match.end() :]
-        if VAULT in value:
+        if VAULT_MARKER in value:
             self.left_out[name] = "encrypted with ansible-vault"
         elif "{{" in value or "{%" in value:
             reference = _REFERENCE.search(value)
@@ -240,8 +247,8 @@ class _HostReader:
             return value
         return ""
 
-    def _record_untranslated(self, options: Options) -> None:
-        for option in names_of(options):
+    def _record_untranslated(self, options: SshOptions) -> None:
+        for option in option_names(options):
             is_check = option.lower().startswith("stricthostkeychecking")
             reason = "host keys are always checked" if is_check else "set it in your ssh_config"
             self.left_out[f"the ssh option {option}"] = reason

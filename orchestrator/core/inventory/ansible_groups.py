@@ -15,15 +15,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import accumulate
 
-from orchestrator.core.inventory.kinds import SECTION, as_mapping
-from orchestrator.core.inventory.values import MOST_HOSTS
+from orchestrator.core.inventory.file_kinds import INI_SECTION, as_mapping
+from orchestrator.core.inventory.values import MAX_HOSTS
 from orchestrator.errors import UsageError
 
-MOST_GROUPS = 2_000
-MOST_ENTRIES = 100_000
+MAX_GROUPS = 2_000
+MAX_ENTRIES = 100_000
 """The limit on the hosts and child groups listed in all groups together, counting every repetition."""
-MOST_LEVELS = 50
-VAULT = "$ANSIBLE_VAULT"
+MAX_GROUP_DEPTH = 50
+VAULT_MARKER = "$ANSIBLE_VAULT"
 """The text that marks a value as encrypted with ansible-vault."""
 _RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
 _MAX_PATTERN_LENGTH = 300
@@ -33,7 +33,7 @@ Variables = dict[str, str]
 
 
 @dataclass(slots=True)
-class Group:
+class AnsibleGroup:
     """One group of an Ansible inventory.
 
     Attributes:
@@ -46,11 +46,11 @@ class Group:
     hosts: dict[str, None] = field(default_factory=dict)
     children: list[str] = field(default_factory=list)
     variables: Variables = field(default_factory=dict)
-    from_files: Variables = field(default_factory=dict)
+    file_variables: Variables = field(default_factory=dict)
 
 
 @dataclass(slots=True)
-class Groups:
+class AnsibleInventory:
     """A parsed Ansible inventory.
 
     Attributes:
@@ -60,28 +60,28 @@ class Groups:
         entry_count: How many times a host has been added to a group, for the size limit.
     """
 
-    groups: dict[str, Group] = field(default_factory=lambda: {"all": Group()})
+    groups: dict[str, AnsibleGroup] = field(default_factory=lambda: {"all": AnsibleGroup()})
     hosts: dict[str, Variables] = field(default_factory=dict)
     defaults: Variables = field(default_factory=dict)
-    entries: int = 0
+    entry_count: int = 0
 
-    def group(self, name: str) -> Group:
+    def ensure_group(self, name: str) -> AnsibleGroup:
         """Return the named group, creating it if necessary. Raises UsageError if there are too many groups."""
         if name not in self.groups:
-            _check_limit(len(self.groups), MOST_GROUPS, "groups")
-            self.groups[name] = Group()
+            _check_limit(len(self.groups), MAX_GROUPS, "groups")
+            self.groups[name] = AnsibleGroup()
         return self.groups[name]
 
-    def add_hosts(self, group: Group, pattern: str, variables: Variables) -> None:
+    def add_hosts(self, group: AnsibleGroup, pattern: str, variables: Variables) -> None:
         """Add the hosts of a pattern such as `node[01:03]:2222`. Raises UsageError."""
         _check_limit(len(pattern), _MAX_PATTERN_LENGTH, "characters in a host's name")
         names, port = _split_port(pattern)
         for host in _expand_ranges(names):
-            self.entries += 1
-            _check_limit(self.entries, MOST_ENTRIES, "entries in groups")
+            self.entry_count += 1
+            _check_limit(self.entry_count, MAX_ENTRIES, "entries in groups")
             # Ansible takes the port only from the first line that names a host.
             self.hosts.setdefault(host, {"ansible_port": port} if port else {}).update(variables)
-            _check_limit(len(self.hosts), MOST_HOSTS, "hosts")
+            _check_limit(len(self.hosts), MAX_HOSTS, "hosts")
             group.hosts[host] = None
 
     def members(self, name: str) -> list[str]:
@@ -111,8 +111,8 @@ class Groups:
             if name in ancestors:
                 raise UsageError(f"the group {name} is among its own children")
             entries += len(self.groups[name].children)
-            _check_limit(entries, MOST_ENTRIES, "entries in groups, counting each repeated child group")
-            _check_limit(len(path), MOST_LEVELS, "levels of child groups")
+            _check_limit(entries, MAX_ENTRIES, "entries in groups, counting each repeated child group")
+            _check_limit(len(path), MAX_GROUP_DEPTH, "levels of child groups")
             reached.add(name)
             depths[name] = max(depths[name], len(path) - (path[0] == "all"))
             pending += [(*path, child) for child in self.groups[name].children]
@@ -120,7 +120,7 @@ class Groups:
             raise UsageError(f"the children of these groups form a cycle: {', '.join(unreached)}")
         return depths
 
-    def variables(self) -> dict[str, ChainMap[str, str]]:
+    def variables_by_host(self) -> dict[str, ChainMap[str, str]]:
         """Return the effective variables of each host.
 
         A child group overrides its parents. Among groups of equal depth, the higher `ansible_group_priority` wins, and
@@ -130,12 +130,14 @@ class Groups:
         depths = self.depths()
         memberships: dict[str, list[str]] = {host: ["all"] for host in self.hosts}
         for name in sorted(self.groups, key=lambda name: (depths[name], _priority(self.groups[name]), name)):
-            if name != "all" and (self.groups[name].variables or self.groups[name].from_files):
+            if name != "all" and (self.groups[name].variables or self.groups[name].file_variables):
                 for host in self.members(name):
                     memberships[host].append(name)
         inherited: dict[tuple[str, ...], Variables] = {}
         for names in {tuple(names) for names in memberships.values()}:
-            layers = [self.groups[name].variables for name in names] + [self.groups[name].from_files for name in names]
+            layers = [self.groups[name].variables for name in names] + [
+                self.groups[name].file_variables for name in names
+            ]
             inherited[names] = {key: value for layer in layers for key, value in layer.items()}
         return {
             host: ChainMap(host_variables, inherited[tuple(memberships[host])], self.defaults)
@@ -143,12 +145,12 @@ class Groups:
         }
 
 
-def read_groups(text: str, data: object) -> Groups:
+def read_groups(text: str, data: object) -> AnsibleInventory:
     """Parse an Ansible inventory in any format. Raises UsageError.
 
     ``data`` is the parsed content of ``text`` if the file is YAML or JSON.
     """
-    inventory = Groups()
+    inventory = AnsibleInventory()
     if isinstance(data, Mapping):
         for name, body in data.items():
             if name != "_meta":
@@ -160,7 +162,7 @@ def read_groups(text: str, data: object) -> Groups:
         _read_sections(inventory, text)
     inventory.depths()  # rejects cycles and excessive nesting
     for entries in accumulate(len(inventory.members(name)) for name in inventory.groups):
-        _check_limit(entries, MOST_ENTRIES, "entries in groups, counting the hosts of child groups")
+        _check_limit(entries, MAX_ENTRIES, "entries in groups, counting the hosts of child groups")
     return inventory
 
 
@@ -171,7 +173,7 @@ def as_variables(value: object) -> Variables:
 
 def _as_text(value: object) -> str:
     if isinstance(value, Mapping):
-        return VAULT if "__ansible_vault" in value else str(value.get("__ansible_unsafe", ""))
+        return VAULT_MARKER if "__ansible_vault" in value else str(value.get("__ansible_unsafe", ""))
     return "" if value is None or isinstance(value, list) else str(value)
 
 
@@ -180,14 +182,14 @@ def _check_limit(number: int, limit: int, unit: str) -> None:
         raise UsageError(f"the inventory exceeds the limit of {limit:,} {unit}")
 
 
-def _priority(group: Group) -> int:
+def _priority(group: AnsibleGroup) -> int:
     priority = group.variables.get("ansible_group_priority", "")
     return int(priority) if re.fullmatch(r"-?[0-9]{1,18}", priority) else 1
 
 
-def _read_group(inventory: Groups, name: str, body: object) -> None:
+def _read_group(inventory: AnsibleInventory, name: str, body: object) -> None:
     """Add a group in the YAML format, and the groups that are nested in it."""
-    group = inventory.group(name)
+    group = inventory.ensure_group(name)
     for key, value in as_mapping(body).items():
         if key == "vars":
             group.variables |= as_variables(value)
@@ -206,23 +208,23 @@ def _as_name_mapping(value: object) -> Mapping[str, object]:
     return {value: None} if isinstance(value, str) else as_mapping(value)
 
 
-def _read_sections(inventory: Groups, text: str) -> None:
+def _read_sections(inventory: AnsibleInventory, text: str) -> None:
     """Add the groups of an INI file. Errors give a line's number but not its text, which may contain a password."""
-    group, kind = inventory.group("ungrouped"), "hosts"
+    group, kind = inventory.ensure_group("ungrouped"), "hosts"
     lines = text.splitlines()
-    _check_limit(len(lines), MOST_ENTRIES, "lines")
+    _check_limit(len(lines), MAX_ENTRIES, "lines")
     for number, line in enumerate(map(str.strip, lines), 1):
         if not line or line.startswith((";", "#")):
             continue
         try:
-            if section := SECTION.match(line):
-                group, kind = inventory.group(section[1]), section[2] or "hosts"
+            if section := INI_SECTION.match(line):
+                group, kind = inventory.ensure_group(section[1]), section[2] or "hosts"
             _read_line(inventory, group, kind, "" if section else line)
         except ValueError as error:
             raise UsageError(f"cannot read line {number}: {error}") from error
 
 
-def _read_line(inventory: Groups, group: Group, kind: str, line: str) -> None:
+def _read_line(inventory: AnsibleInventory, group: AnsibleGroup, kind: str, line: str) -> None:
     """Add one line of a section. For an empty line, only check the section's kind. Raises ValueError."""
     if kind not in ("hosts", "children", "vars") or (line.startswith("[") and line.endswith("]")):
         raise ValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without spaces")
@@ -230,7 +232,7 @@ def _read_line(inventory: Groups, group: Group, kind: str, line: str) -> None:
         return
     if kind == "children":
         child = line.partition("#")[0].strip()
-        inventory.group(child)
+        inventory.ensure_group(child)
         group.children.append(child)
     elif kind == "vars":
         group.variables.update([_split_assignment(line)])

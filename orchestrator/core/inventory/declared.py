@@ -16,6 +16,7 @@ from orchestrator.core.inventory.values import (
     Address,
     Argv,
     Batch,
+    Boolean,
     Bump,
     DistributionName,
     HostKey,
@@ -24,7 +25,6 @@ from orchestrator.core.inventory.values import (
     LaptopPath,
     Name,
     Port,
-    Truth,
     UnitName,
     UserName,
     WholeNumber,
@@ -196,7 +196,9 @@ class VolumesHook(_Model):
         None, description="Program that undoes the hook in an abort or a rollback. Default: you are asked to undo it."
     )
     timeout_s: WholeNumber = Field(3600, ge=1, description="Seconds after which the hook or its undo is killed.")
-    rerunnable: Truth = Field(False, description="Whether the hook or its undo may run again if its result is unknown.")
+    rerunnable: Boolean = Field(
+        False, description="Whether the hook or its undo may run again if its result is unknown."
+    )
 
 
 def _volumes_kind(value: object) -> str:

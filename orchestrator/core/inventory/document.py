@@ -18,7 +18,7 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
 from orchestrator.errors import UsageError, suggest_external
-from orchestrator.formats import NEWER
+from orchestrator.formats import NEWER_RELEASE_MESSAGE
 
 Path = tuple[str | int, ...]
 
@@ -58,7 +58,7 @@ class Fault:
     path: str
     text: str
 
-    def line(self, source: str) -> str:
+    def format(self, source: str) -> str:
         """Format the fault as ``file:line:column path: message``, where ``source`` is the file's name."""
         position = f"{source}:{self.mark.line}:{self.mark.column}"
         return f"{position} {self.path}: {self.text}" if self.path else f"{position} {self.text}"
@@ -91,10 +91,10 @@ class MarkedDocument:
         while mark is None and parent:
             parent = parent[:-1]
             mark = self.keys.get(parent)
-        return Fault(mark or self.values.get((), Mark(1, 1)), dotted(path), text)
+        return Fault(mark or self.values.get((), Mark(1, 1)), format_path(path), text)
 
 
-def dotted(path: Path) -> str:
+def format_path(path: Path) -> str:
     """Format a path, for example as ``masters.hosts.master-1.host_key[0]``."""
     text = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
     return text.removeprefix(".")
@@ -114,12 +114,12 @@ def _suggestion(word: str, words: list[str]) -> str:
 def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
     """Combine all faults of a file into one error, one line each, in the order of the file."""
     ordered = sorted(set(faults))
-    lines = [fault.line(source) for fault in ordered]
+    lines = [fault.format(source) for fault in ordered]
     message = lines[0] if len(lines) == 1 else "\n  ".join((f"{source} has {len(lines)} faults:", *lines))
     return UsageError(message, suggest_external("${EDITOR:-vi}", f"+{ordered[0].mark.line}", source))
 
 
-def meant_truth(value: object) -> str:
+def intended_boolean(value: object) -> str:
     """Return `true` or `false` for a word that means one of them, such as `yes` or `off`, or else an empty string."""
     word = str(value).lower()
     if word in ("true", "yes", "on"):
@@ -222,7 +222,7 @@ def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any])
     if kind == "value_error":
         return str(context["error"])
     if kind == "literal_error" and detail["loc"] == ("format",) and str(value).isdecimal() and int(str(value)) > 1:
-        return f"the file is in format {value}, {NEWER}"
+        return f"the file is in format {value}, {NEWER_RELEASE_MESSAGE}"
     if kind in {"enum", "literal_error"}:
         choices = [str(choice) for choice in value_schema.get("enum", (value_schema.get("const"),))]
         return f"{value} is not one of {', '.join(choices)}{_suggestion(str(value), choices)}"
@@ -248,9 +248,10 @@ def _suggest_correction(detail: ErrorDetails) -> str:
     value = detail["input"]
     if value is None and parents[1:] == ["hosts"]:
         return f"has no address; write `{key}: {{address: {key}}}`, or with its IP address"
-    if key == "sudo" and meant_truth(value):
+    if key == "sudo" and intended_boolean(value):
         return (
-            f"{value} is not a way to become root; write `sudo: {'auto' if meant_truth(value) == 'true' else 'never'}`"
+            f"{value} is not a way to become root; write `sudo: "
+            f"{'auto' if intended_boolean(value) == 'true' else 'never'}`"
         )
     if detail["type"] == "tuple_type" and isinstance(value, str) and key in ("hook", "undo", "notify"):
         with suppress(ValueError):

@@ -41,11 +41,11 @@ class DraftHost:
     known_hosts: tuple[str, ...] = ()
 
 
-class Bastions:
+class BastionCollector:
     """A collection of a draft's bastions, which stores each once and gives it a name that no other host has."""
 
     def __init__(self, taken_names: Iterable[str]) -> None:
-        self._taken = {name_for(name) for name in taken_names}
+        self._taken = {to_valid_name(name) for name in taken_names}
         self._names: dict[DraftHost, str] = {}
 
     def add(self, route: Iterable[DraftHost]) -> str:
@@ -57,7 +57,7 @@ class Bastions:
         for hop in route:
             bastion = replace(hop, jump=name)
             if bastion not in self._names:
-                base = name_for(bastion.name) if bastion.name != bastion.address else "bastion"
+                base = to_valid_name(bastion.name) if bastion.name != bastion.address else "bastion"
                 name, number = base, len(self._names) + 1
                 while name in self._taken:
                     name, number = f"{base}-{number}", number + 1
@@ -110,7 +110,7 @@ class Draft:
 
     def with_host_keys(self, keys: Mapping[str, str]) -> Draft:
         """Return a copy with these host key fingerprints, which are keyed by host name."""
-        return self.map_hosts(lambda host: replace(host, host_key=keys.get(name_for(host.name), host.host_key)))
+        return self.map_hosts(lambda host: replace(host, host_key=keys.get(to_valid_name(host.name), host.host_key)))
 
     def map_hosts(self, change: Callable[[DraftHost], DraftHost]) -> Draft:
         """Return a copy in which ``change`` has been applied to every host."""
@@ -135,16 +135,16 @@ class Draft:
         )
 
 
-def name_for(text: str) -> str:
+def to_valid_name(text: str) -> str:
     """Return the valid inventory name that is closest to the text."""
     return _INVALID_NAME_CHARACTERS.sub("-", text).strip("-._") or "host"
 
 
-def cluster_name(masters: tuple[DraftHost, ...]) -> str:
+def derive_cluster_name(masters: tuple[DraftHost, ...]) -> str:
     """Derive a cluster name from the common prefix of the masters' names, without trailing digits."""
     columns = zip(*(host.name.partition(".")[0] for host in masters), strict=False)
     common = "".join(column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns))
-    return name_for(common.rstrip("0123456789").rstrip("-_")) if common.strip("0123456789-_") else "cluster"
+    return to_valid_name(common.rstrip("0123456789").rstrip("-_")) if common.strip("0123456789-_") else "cluster"
 
 
 def distinctive_name(draft: Draft, file_stem: str) -> str:
@@ -154,8 +154,8 @@ def distinctive_name(draft: Draft, file_stem: str) -> str:
     """
     for name in (draft.cluster, file_stem):
         if not _GENERIC_NAME.fullmatch(name):
-            return name_for(name)
-    return name_for(f"cluster-{draft.masters[0].address}")
+            return to_valid_name(name)
+    return to_valid_name(f"cluster-{draft.masters[0].address}")
 
 
 TEMPLATE = "inventory.yml"
@@ -164,12 +164,17 @@ _YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
 """Words that YAML 1.1 reads as a boolean or as null."""
 
 
-def text_of(draft: Draft, templates: Mapping[str, str]) -> str:
+def render_draft(draft: Draft, templates: Mapping[str, str]) -> str:
     """Render the draft as commented YAML. Values are quoted or escaped as needed, because they may come from hosts."""
     environment = Environment(  # noqa: S701 - this is YAML, not HTML
         loader=DictLoader(dict(templates)), undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )
-    environment.filters |= {"yaml": _yaml_scalar, "name": name_for, "flow": _flow_mapping, "comment": _escape_comment}
+    environment.filters |= {
+        "yaml": _yaml_scalar,
+        "name": to_valid_name,
+        "flow": _flow_mapping,
+        "comment": _escape_comment,
+    }
     return environment.get_template(TEMPLATE).render(it=draft) + "\n"
 
 

@@ -66,34 +66,34 @@ class Inventory(_Model):
     hosts: tuple[Host, ...]
     gone: tuple[str, ...] = ()
 
-    def of_role(self, role: Role) -> tuple[Host, ...]:
+    def hosts_with_role(self, role: Role) -> tuple[Host, ...]:
         """Return all hosts of one role."""
         return tuple(host for host in self.hosts if host.role is role)
 
     @property
     def masters(self) -> tuple[Host, ...]:
         """The hosts with an etcd member."""
-        return self.of_role(Role.MASTER)
+        return self.hosts_with_role(Role.MASTER)
 
     @property
     def api_hosts(self) -> tuple[Host, ...]:
         """The hosts with an API server but no etcd member. They are stopped, held and started with the masters."""
-        return self.of_role(Role.API)
+        return self.hosts_with_role(Role.API)
 
     @property
-    def stopped(self) -> tuple[Host, ...]:
+    def hosts_to_stop(self) -> tuple[Host, ...]:
         """The hosts whose services a restore stops."""
         return (*self.masters, *self.api_hosts)
 
     @property
     def left_out(self) -> tuple[Host, ...]:
         """The lost masters: no step runs on them, and no barrier waits for them."""
-        return self.of_role(Role.LEFT_OUT)
+        return self.hosts_with_role(Role.LEFT_OUT)
 
     @property
     def skipped(self) -> tuple[Host, ...]:
         """The permanently lost workers: nothing connects to them or waits for their Nodes."""
-        return self.of_role(Role.SKIPPED)
+        return self.hosts_with_role(Role.SKIPPED)
 
     def leave_out(self, names: Collection[str]) -> Self:
         """Return a copy with these masters left out and these workers skipped. Raises UsageError for any other host."""
@@ -119,7 +119,7 @@ class Inventory(_Model):
     @property
     def workers(self) -> tuple[Host, ...]:
         """The nodes to restart after the restore."""
-        return self.of_role(Role.WORKER)
+        return self.hosts_with_role(Role.WORKER)
 
     def with_restart(self, restart: Restart) -> Self:
         """Return a copy in which the workers are restarted in this way."""
@@ -129,7 +129,7 @@ class Inventory(_Model):
     @property
     def bastions(self) -> tuple[Host, ...]:
         """The SSH jump hosts."""
-        return self.of_role(Role.BASTION)
+        return self.hosts_with_role(Role.BASTION)
 
     def host(self, name: str) -> Host:
         """Return the host with this name. Raises UsageError if there is none."""
@@ -147,7 +147,7 @@ class Inventory(_Model):
         names = ", ".join(host.name for host in self.masters)
         raise UsageError(f"{name} is not a master of the inventory (expected one of {names})")
 
-    def jumps(self, host: Host) -> tuple[Host, ...]:
+    def bastions_to(self, host: Host) -> tuple[Host, ...]:
         """Return the bastions on the route to ``host``, starting with the one nearest to the laptop."""
         route: list[Host] = []
         while host.jump is not None:

@@ -17,14 +17,14 @@ from orchestrator.core.inventory.document import (
     MarkedDocument,
     Path,
     did_you_mean,
-    dotted,
     faults_error,
+    format_path,
     model_faults,
 )
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.schema import declared_schema
 from orchestrator.core.inventory.shorthand import expand_shorthand
-from orchestrator.core.inventory.values import MOST_HOSTS
+from orchestrator.core.inventory.values import MAX_HOSTS
 from orchestrator.errors import UsageError
 
 _GROUPS = {
@@ -76,7 +76,7 @@ class Distribution(Protocol):
         """The unit names that this distribution uses instead of the general defaults."""
 
     @property
-    def api_apart(self) -> bool:
+    def allows_separate_api_hosts(self) -> bool:
         """Whether an API server may run on a host that has no etcd member."""
 
 
@@ -90,8 +90,8 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
         raise faults_error(source, document.faults)
     document = expand_shorthand(document)
     entries = _host_entries(document.data)
-    if len(entries) > MOST_HOSTS:
-        raise UsageError(f"{source} exceeds the limit of {MOST_HOSTS:,} hosts")
+    if len(entries) > MAX_HOSTS:
+        raise UsageError(f"{source} exceeds the limit of {MAX_HOSTS:,} hosts")
     faults = [*document.faults, *_model_faults(document, distros), *_misplaced_api_servers(document, distros)]
     for rule in (_duplicate_names, _duplicate_addresses, _duplicate_nodes, _invalid_jumps):
         faults += rule(entries, document)
@@ -158,7 +158,7 @@ def _duplicate_names(entries: tuple[_HostEntry, ...], document: MarkedDocument) 
     for entry in entries:
         other = first.setdefault(entry.name, entry)
         if other is not entry:
-            text = f"the name {entry.name} is already used by {dotted(other.path)}"
+            text = f"the name {entry.name} is already used by {format_path(other.path)}"
             yield document.fault(entry.path, text, at_key=True)
 
 
@@ -233,6 +233,6 @@ def _find_cycle(start: str, jumps: Mapping[str, str | None]) -> tuple[str, ...]:
 def _misplaced_api_servers(document: MarkedDocument, distros: Mapping[str, Distribution]) -> Iterator[Fault]:
     declared = document.data if isinstance(document.data, Mapping) else {}
     name = str(declared.get("distribution"))
-    if name in distros and not distros[name].api_apart and declared.get("api_servers"):
+    if name in distros and not distros[name].allows_separate_api_hosts and declared.get("api_servers"):
         text = f"with {name} every API server runs on a master: list these hosts under masters"
         yield document.fault(("api_servers",), text, at_key=True)

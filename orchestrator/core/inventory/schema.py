@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from orchestrator.core.inventory.declared import InventoryDocument
-from orchestrator.core.inventory.shorthand import LISTS, OPTIONAL_GROUPS
+from orchestrator.core.inventory.shorthand import LIST_SETTINGS, OPTIONAL_GROUPS
 from orchestrator.core.inventory.values import FALSE_WORDS
 
 DIALECT = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
@@ -16,7 +16,7 @@ def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:
     """Return the JSON Schema (draft 2020-12) of the inventory file, including its shorthand forms."""
     schema = declared_schema(distributions)
     models, root_properties = schema["$defs"], schema["properties"]
-    for key in LISTS:
+    for key in LIST_SETTINGS:
         for settings in (models["Settings"]["properties"], models["HostDeclaration"]["properties"]):
             _add_alternatives(settings, key, settings[key]["items"])
     host, group = models["HostDeclaration"], models["Group"]["properties"]
@@ -60,11 +60,11 @@ def _add_alternatives(properties: dict[str, Any], key: str, *forms: dict[str, An
 
 def declared_schema(distributions: Iterable[str]) -> dict[str, Any]:
     """Return the JSON Schema of the inventory file without the shorthand forms, for messages and the reference."""
-    schema = naming(distributions, InventoryDocument.model_json_schema())
+    schema = with_distribution_names(distributions, InventoryDocument.model_json_schema())
     return {**DIALECT, **schema, "title": "orchestrator inventory"}
 
 
-def naming(distributions: Iterable[str], schema: dict[str, Any]) -> dict[str, Any]:
+def with_distribution_names(distributions: Iterable[str], schema: dict[str, Any]) -> dict[str, Any]:
     """Return the JSON Schema of a model, with every `distribution` property restricted to these names."""
     distribution_schema = {
         "description": "What runs etcd on the masters.",

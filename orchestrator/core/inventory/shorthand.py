@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.inventory.document import MarkedDocument, Path, dotted
-from orchestrator.core.inventory.draft import name_for
+from orchestrator.core.inventory.document import MarkedDocument, Path, format_path
+from orchestrator.core.inventory.draft import to_valid_name
 
 OPTIONAL_GROUPS = ("workers", "bastions", "api_servers")
-LISTS = ("host_key", "known_hosts")
+LIST_SETTINGS = ("host_key", "known_hosts")
 """List settings that also accept a single value."""
 
 
@@ -37,7 +37,9 @@ def expand_shorthand(document: MarkedDocument) -> MarkedDocument:
 def _expand_settings(settings: object) -> object:
     if not isinstance(settings, Mapping):
         return settings
-    return {key: [value] if key in LISTS and isinstance(value, str) else value for key, value in settings.items()}
+    return {
+        key: [value] if key in LIST_SETTINGS and isinstance(value, str) else value for key, value in settings.items()
+    }
 
 
 class _Expander:
@@ -67,7 +69,7 @@ class _Expander:
         for name, source, host in _host_entries(path, written):
             target = (group, "hosts", name)
             if name in hosts:
-                self.faults.append(self.document.fault(source, f"{name} is already in {dotted(path)}"))
+                self.faults.append(self.document.fault(source, f"{name} is already in {format_path(path)}"))
                 continue
             if source != target:
                 self._copy_marks(source, target, host)
@@ -89,15 +91,15 @@ def _host_entries(path: Path, hosts: object) -> Iterator[tuple[str, Path, object
     if isinstance(hosts, Mapping):
         yield from ((name, (*path, name), host) for name, host in hosts.items())
     elif isinstance(hosts, str):
-        yield name_for(hosts), path, hosts
+        yield to_valid_name(hosts), path, hosts
     elif isinstance(hosts, list):
         for index, host in enumerate(hosts):
             item_path = (*path, index)
             if not isinstance(host, Mapping):
-                yield name_for(host) if isinstance(host, str) else str(index), item_path, host
+                yield to_valid_name(host) if isinstance(host, str) else str(index), item_path, host
             elif isinstance(host.get("name"), str):
                 yield host["name"], item_path, {key: value for key, value in host.items() if key != "name"}
             elif "address" in host or len(host) != 1:
-                yield name_for(str(host.get("address", index))), item_path, host
+                yield to_valid_name(str(host.get("address", index))), item_path, host
             else:
                 yield from _host_entries(item_path, host)

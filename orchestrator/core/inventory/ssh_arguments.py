@@ -17,17 +17,17 @@ _PROXIES = ("proxyjump", "proxycommand")
 _IRRELEVANT_OPTIONS = ("-c", "-q", "-t", "-v", "controlmaster", "controlpath", "controlpersist")
 """Options that do not change where or how a login succeeds. Keys are in lower case, so `-c` means `-C`."""
 
-Options = dict[str, tuple[str, str]]
+SshOptions = dict[str, tuple[str, str]]
 """A mapping from each option's lower-case name to its name as written and its value."""
 
 
-def parse_options(words: Iterable[str]) -> Options:
+def parse_options(words: Iterable[str]) -> SshOptions:
     """Parse the arguments of `ssh`.
 
     As in ssh, the first value of an option wins. An argument that is not an option is stored under the name `host`,
     except for `nc`, which is stored under `command`.
     """
-    options: Options = {}
+    options: SshOptions = {}
     for name, value in _name_value_pairs(iter(words)):
         key = _CASE_SENSITIVE_KEYS.get(name, name.lower())
         is_second_proxy = key in _PROXIES and any(proxy in options for proxy in _PROXIES)
@@ -54,12 +54,12 @@ def _name_value_pairs(words: Iterator[str]) -> Iterator[tuple[str, str]]:
             break
 
 
-def take(options: Options, key: str) -> str:
+def pop_option(options: SshOptions, key: str) -> str:
     """Remove an option and return its value, or an empty string. The options that remain are the untranslated ones."""
     return options.pop(key, ("", ""))[1]
 
 
-def take_jumps(options: Options, config: str) -> tuple[DraftHost, ...]:
+def pop_jumps(options: SshOptions, config: str) -> tuple[DraftHost, ...]:
     """Remove the proxy option and return its bastions, starting with the one nearest to the laptop.
 
     ProxyJump is understood, and so is a ProxyCommand of the form `ssh -W %h:%p HOST`. Any other proxy stays in
@@ -75,23 +75,23 @@ def take_jumps(options: Options, config: str) -> tuple[DraftHost, ...]:
         return ()
 
 
-def _pop_proxy_command(options: Options) -> tuple[DraftHost, ...]:
+def _pop_proxy_command(options: SshOptions) -> tuple[DraftHost, ...]:
     """Translate a ProxyCommand. Raises UsageError or ValueError if it cannot be parsed."""
     binary, *words = shlex.split(options["proxycommand"][1])
     proxy_options = parse_options(words)
-    is_forward = take(proxy_options, "-w") in ("%h:%p", "[%h]:%p") or (
-        take(proxy_options, "command") and words[-2:] == ["%h", "%p"]
+    is_forward = pop_option(proxy_options, "-w") in ("%h:%p", "[%h]:%p") or (
+        pop_option(proxy_options, "command") and words[-2:] == ["%h", "%p"]
     )
     if binary.rpartition("/")[2] != "ssh" or not is_forward or any(proxy in proxy_options for proxy in _PROXIES):
         return ()
-    user, host, port = parse_login(take(proxy_options, "host"))
+    user, host, port = parse_login(pop_option(proxy_options, "host"))
     bastion = DraftHost(
         host,
         host,
-        user=take(proxy_options, "user") or user,
-        port=int(take(proxy_options, "port") or 0) or port,
-        key=take(proxy_options, "identityfile"),
-        config=config_file(take(proxy_options, "-F")),
+        user=pop_option(proxy_options, "user") or user,
+        port=int(pop_option(proxy_options, "port") or 0) or port,
+        key=pop_option(proxy_options, "identityfile"),
+        config=to_config_setting(pop_option(proxy_options, "-F")),
     )
     if "%" in bastion.user + bastion.address + bastion.key:
         return ()
@@ -100,11 +100,11 @@ def _pop_proxy_command(options: Options) -> tuple[DraftHost, ...]:
     return (bastion,)
 
 
-def config_file(path: str) -> str:
+def to_config_setting(path: str) -> str:
     """Translate the value of ssh's `-F` into the inventory's `config` setting."""
     return "none" if path == "/dev/null" else path
 
 
-def names_of(options: Mapping[str, tuple[str, str]]) -> list[str]:
+def option_names(options: Mapping[str, tuple[str, str]]) -> list[str]:
     """Return the names of the options. The values are omitted, because they may contain a token."""
     return [name for name, _ in options.values()]

@@ -8,11 +8,11 @@ from typing import Annotated
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
-from orchestrator.core.inventory.document import as_text, as_whole_number, meant_truth
+from orchestrator.core.inventory.document import as_text, as_whole_number, intended_boolean
 from orchestrator.core.text import parse_seconds
 from orchestrator.errors import UsageError
 
-MOST_HOSTS = 10_000
+MAX_HOSTS = 10_000
 """The limit on the hosts in one inventory: twice the number of Nodes that Kubernetes supports."""
 
 _TEXT = BeforeValidator(as_text)
@@ -74,7 +74,7 @@ def is_host_key(text: str) -> bool:
     return re.fullmatch(_KEY_PATTERN, text) is not None
 
 
-def host_path(value: str) -> str:
+def validate_host_path(value: str) -> str:
     """Return the value if it is an absolute, normalised path. Raises ValueError that suggests a corrected path."""
     if re.fullmatch(_PATH_PATTERN, value):
         return value
@@ -109,7 +109,7 @@ def _validate_batch(value: object) -> object:
     return count
 
 
-MOST_REVISIONS = 10**15
+MAX_REVISION_BUMP = 10**15
 """The most by which one restore may raise the revision. An int64 can hold thousands of such bumps."""
 
 
@@ -118,7 +118,7 @@ TRUE_WORDS = ("true", "True", "TRUE")
 
 
 def _intended_bump(value: object) -> str:
-    return "off" if meant_truth(value) == "false" else "auto"
+    return "off" if intended_boolean(value) == "false" else "auto"
 
 
 def _validate_bump(value: object) -> object:
@@ -127,11 +127,11 @@ def _validate_bump(value: object) -> object:
         return value
     if value is False or value in FALSE_WORDS:  # YAML 1.1 reads off as false
         return "off"
-    if meant_truth(value) or str(value).lower() == "auto":
+    if intended_boolean(value) or str(value).lower() == "auto":
         raise ValueError(f"{value} is not auto, off, or a number; write `bump_revision: {_intended_bump(value)}`")
     count = as_whole_number(value)
-    if type(count) is not int or not 1 <= count <= MOST_REVISIONS:
-        raise ValueError(f"{value} is not auto, off, or a number of revisions from 1 to {MOST_REVISIONS}")
+    if type(count) is not int or not 1 <= count <= MAX_REVISION_BUMP:
+        raise ValueError(f"{value} is not auto, off, or a number of revisions from 1 to {MAX_REVISION_BUMP}")
     return count
 
 
@@ -139,8 +139,8 @@ def _validate_boolean(value: object) -> object:
     """Accept true or false. Raises ValueError."""
     if isinstance(value, str) and value in (*TRUE_WORDS, *FALSE_WORDS):
         return value in TRUE_WORDS
-    if isinstance(value, str) and meant_truth(value):
-        raise ValueError(f"{value} is neither true nor false; write {meant_truth(value)}")
+    if isinstance(value, str) and intended_boolean(value):
+        raise ValueError(f"{value} is neither true nor false; write {intended_boolean(value)}")
     if not isinstance(value, bool):
         raise ValueError(f"{value} is neither true nor false")  # noqa: TRY004 - pydantic collects ValueError
     return value
@@ -181,7 +181,7 @@ Name = Annotated[
 ]
 UserName = Annotated[str, _TEXT, _pattern_validator(_USER_PATTERN, "login name"), _pattern_schema(_USER_PATTERN)]
 UnitName = Annotated[str, _TEXT, _pattern_validator(_UNIT_PATTERN, "systemd unit name"), _pattern_schema(_UNIT_PATTERN)]
-HostPath = Annotated[str, _TEXT, AfterValidator(host_path), _pattern_schema(_PATH_PATTERN)]
+HostPath = Annotated[str, _TEXT, AfterValidator(validate_host_path), _pattern_schema(_PATH_PATTERN)]
 LaptopPath = Annotated[str, _TEXT, _pattern_validator(r"[^\x00-\x1f]+", "file name"), _pattern_schema(r"[^\x00-\x1f]+")]
 Address = Annotated[str, _TEXT, AfterValidator(_validate_address), _pattern_schema(f"{_IP_PATTERN}|{_DNS_PATTERN}")]
 HostKey = Annotated[
@@ -206,25 +206,25 @@ Bump = Annotated[
     WithJsonSchema(
         {
             "anyOf": [
-                {"type": "integer", "minimum": 1, "maximum": MOST_REVISIONS},
+                {"type": "integer", "minimum": 1, "maximum": MAX_REVISION_BUMP},
                 {"type": "string", "enum": ["auto", "off"]},
             ]
         }
     ),
 ]
-Truth = Annotated[bool, BeforeValidator(_validate_boolean), WithJsonSchema({"type": "boolean"})]
-Line = Annotated[
+Boolean = Annotated[bool, BeforeValidator(_validate_boolean), WithJsonSchema({"type": "boolean"})]
+SingleLine = Annotated[
     str, _TEXT, _pattern_validator(_ARGUMENT_PATTERN, "single-line argument"), _pattern_schema(_ARGUMENT_PATTERN)
 ]
 _ONE_OR_MANY = WithJsonSchema({"anyOf": [{"type": "array", "items": {"type": "string"}}, {"type": "string"}]})
-Lines = Annotated[tuple[Line, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
+SingleLines = Annotated[tuple[SingleLine, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
 Period = Annotated[
     int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})
 ]
 """A period in seconds."""
 Argv = Annotated[
-    tuple[Line, ...],
+    tuple[SingleLine, ...],
     Field(min_length=1),
     AfterValidator(_validate_executable),
 ]

@@ -6,8 +6,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from orchestrator.core.model.header import bind
 from orchestrator.core.model.outcome import Command
+from orchestrator.core.model.script_header import bind_values
 from orchestrator.frozen import Frozen
 
 
@@ -46,7 +46,7 @@ class Script(Frozen):
 
         Raises ValueError if the values do not match the script's header.
         """
-        values, items = bind(self.file, text, self.values)
+        values, items = bind_values(self.file, text, self.values)
         words = (self.file, *items)
         return Command(words, text, values=values, timeout_s=self.timeout_s, leaves_daemon=self.leaves_daemon)
 

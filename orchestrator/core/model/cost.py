@@ -7,17 +7,17 @@ from enum import StrEnum
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import DEFAULT_PREFIX
 
-FIRST_NAMES = 3
+MAX_SAMPLE_NAMES = 3
 """How many object names are recorded per resource and kind of change."""
-VOLUMES, NODES, MASTERS = "persistentvolumes", "nodes", "masterleases"
+VOLUMES, NODES, MASTER_LEASES = "persistentvolumes", "nodes", "masterleases"
 ATTACHMENTS = "volumeattachments"
-TELLING = (VOLUMES, ATTACHMENTS, NODES, MASTERS)
+EXTERNAL_RESOURCES = (VOLUMES, ATTACHMENTS, NODES, MASTER_LEASES)
 """The resources that represent something outside etcd, such as a disk or a machine."""
-TELLING_NAMES = 20
+MAX_EXTERNAL_NAMES = 20
 """How many object names are recorded for the EXTERNAL_RESOURCES."""
 
 
-class Change(StrEnum):
+class ChangeKind(StrEnum):
     """The way in which an object has changed since the snapshot."""
 
     CREATED = "created"  # the restore deletes the object
@@ -41,9 +41,11 @@ class ResourceCost(Frozen):
     changed: Changes = Changes()
     deleted: Changes = Changes()
 
-    def of(self, change: Change) -> Changes:
+    def changes(self, change: ChangeKind) -> Changes:
         """Return the objects with this kind of change."""
-        return {Change.CREATED: self.created, Change.CHANGED: self.changed, Change.DELETED: self.deleted}[change]
+        return {ChangeKind.CREATED: self.created, ChangeKind.CHANGED: self.changed, ChangeKind.DELETED: self.deleted}[
+            change
+        ]
 
 
 class ResourceCount(Frozen):
@@ -80,10 +82,10 @@ class Cost(Frozen):
     snapshot_clock_utc: str | None = None
     lost_s: int | None = None
 
-    def total(self, change: Change) -> int:
+    def total(self, change: ChangeKind) -> int:
         """Return the number of objects with this kind of change, over all resources."""
-        return sum(resource.of(change).total for resource in self.resources)
+        return sum(resource.changes(change).total for resource in self.resources)
 
-    def names(self, resource: str, change: Change) -> Changes:
+    def changes(self, resource: str, change: ChangeKind) -> Changes:
         """Return the count and the first names of the resource's objects with this kind of change."""
-        return next((row.of(change) for row in self.resources if row.resource == resource), Changes())
+        return next((row.changes(change) for row in self.resources if row.resource == resource), Changes())

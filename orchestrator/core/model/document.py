@@ -21,9 +21,9 @@ class Document(Frozen):
     format: Literal[1] = 1
 
 
-def documents(base: type[Document] = Document) -> Iterator[tuple[str, type[Document]]]:
+def document_types(base: type[Document] = Document) -> Iterator[tuple[str, type[Document]]]:
     """Yield the kind and the class of every document type that has been imported."""
     if "kind" in base.model_fields:
         yield str(base.model_fields["kind"].default), base
     for subclass in base.__subclasses__():
-        yield from documents(subclass)
+        yield from document_types(subclass)

@@ -92,7 +92,7 @@ def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
     return finding.model_copy(update={"host": hosts[0]} if len(hosts) == 1 else {"hosts": tuple(hosts)})
 
 
-def overridden(finding: Finding, overrides: frozenset[str]) -> Finding:
+def apply_overrides(finding: Finding, overrides: frozenset[str]) -> Finding:
     """Return the finding as a warning if the operator has overridden it, and otherwise unchanged."""
     if finding.severity is Severity.BLOCK and finding.can_override and finding.name in overrides:
         remedy = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)
@@ -101,7 +101,7 @@ def overridden(finding: Finding, overrides: frozenset[str]) -> Finding:
     return finding
 
 
-def in_order(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+def sort_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Sort by severity (blockers first), name and host. Equal findings of several hosts are not merged."""
     rank = {Severity.BLOCK: 0, Severity.WARN: 1, Severity.INFO: 2}
     return tuple(sorted(findings, key=lambda finding: (rank[finding.severity], finding.name, finding.host)))

@@ -50,5 +50,5 @@ def command_line(argv: tuple[str, ...], env: dict[str, str]) -> tuple[str, ...]:
     return ("env", *(f"{name}={value}" for name, value in env.items()), *argv)
 
 
-BEGUN = ".begun"
+BEGUN_SUFFIX = ".begun"
 """The suffix of the marker that is written before a laptop hook starts. The marker without it records the result."""

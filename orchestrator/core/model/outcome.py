@@ -145,7 +145,7 @@ class SettleResult:
         return not (self.fenced_by or self.busy_with or self.failure)
 
 
-class Answer(StrEnum):
+class ProbeAnswer(StrEnum):
     """Whether the condition that a probe checks is true."""
 
     YES = "yes"
@@ -165,7 +165,7 @@ class ProbeVerdict:
         slow: The hosts that are reachable but did not respond in time.
     """
 
-    answer: Answer
+    answer: ProbeAnswer
     reasons: dict[str, str] = field(default_factory=dict)
     proof: Proof | None = None
     late_reason: str = ""
@@ -174,4 +174,4 @@ class ProbeVerdict:
     @property
     def unreachable(self) -> tuple[str, ...]:
         """The hosts that did not respond."""
-        return tuple(self.reasons) if self.answer is Answer.UNKNOWN else ()
+        return tuple(self.reasons) if self.answer is ProbeAnswer.UNKNOWN else ()

@@ -18,7 +18,7 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.restored import Restored, restored_from
+from orchestrator.core.model.restored import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
@@ -307,11 +307,11 @@ class Plan(Frozen):
         return predict_ids({name: urls.split(",") for name, urls in self.members.items()}, token)
 
     @property
-    def restored(self) -> Restored | None:
+    def restored(self) -> RestoredState | None:
         """The state that every member must report after the restore, or None for a plan without a snapshot."""
         if self.snapshot is None:
             return None
-        return restored_from(self.snapshot, self.bump)
+        return restored_state(self.snapshot, self.bump)
 
     def phase(self, name: PhaseName) -> Phase | None:
         """Return the phase with this name, or None if the plan has none."""

@@ -10,7 +10,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 @dataclass(frozen=True, slots=True)
-class Restored:
+class RestoredState:
     """The state that every restored member must report, computed from the snapshot and the revision bump.
 
     Attributes:
@@ -30,14 +30,14 @@ class Restored:
         return texts | ({"cluster_id": self.cluster_id} if self.cluster_id else {})
 
     @classmethod
-    def of_texts(cls, texts: Mapping[str, str]) -> Restored:
+    def from_texts(cls, texts: Mapping[str, str]) -> RestoredState:
         """Create the state from the result of ``as_texts``."""
         revision, compacted, hash_kv = (int(texts[name]) for name in ("revision", "compacted_revision", "hash_kv"))
         return cls(revision, compacted, hash_kv, texts.get("cluster_id", ""))
 
 
-def restored_from(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id: str = "") -> Restored:
+def restored_state(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id: str = "") -> RestoredState:
     """Return the state that members report after a restore from this snapshot with this revision bump."""
     if bump:
-        return Restored(bump.revision, bump.revision, bump.hash_kv, cluster_id)
-    return Restored(snapshot.revision, snapshot.compacted_revision, snapshot.hash_kv, cluster_id)
+        return RestoredState(bump.revision, bump.revision, bump.hash_kv, cluster_id)
+    return RestoredState(snapshot.revision, snapshot.compacted_revision, snapshot.hash_kv, cluster_id)

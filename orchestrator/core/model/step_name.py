@@ -100,7 +100,7 @@ class StepName(StrEnum):
     @property
     def starts_outage(self) -> bool:
         """Whether the step stops services. A hold alone stops nothing."""
-        return phase_of(self) in (PhaseName.STOP, PhaseName.DOWN) and self is not StepName.STOP_HOLD
+        return step_phase(self) in (PhaseName.STOP, PhaseName.DOWN) and self is not StepName.STOP_HOLD
 
     @property
     def is_optional(self) -> bool:
@@ -108,7 +108,7 @@ class StepName(StrEnum):
         return self in (StepName.API_CLEAR_ALARMS, StepName.API_WAIT)
 
 
-def part_of(name: StepName, part: str) -> str:
+def step_name_with_part(name: StepName, part: str) -> str:
     """Return the name `phase.verb.part`, for one of several steps of the same kind on one host."""
     return f"{name}.{part}"
 
@@ -122,7 +122,7 @@ def step_name(text: str) -> StepName | None:
     return StepName.STOP_UNIT if phase == PhaseName.STOP and rest else None  # e244001 named the step `stop.UNIT`
 
 
-def phase_of(text: str) -> PhaseName | None:
+def step_phase(text: str) -> PhaseName | None:
     """Return the phase for the name of a step or a marker, even if its verb is unknown."""
     phase = text.partition(".")[0]
     return PhaseName(phase) if phase in tuple(PhaseName) else None

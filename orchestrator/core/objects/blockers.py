@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.names import kubectl_name
 from orchestrator.core.objects.owners import live_uid
-from orchestrator.core.objects.recovery import Values
+from orchestrator.core.objects.recovery import ObjectsByKey
+from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.text import truncate_list, with_advice
 from orchestrator.errors import RefusedError, UnreachableError
 
-OTHER_CLUSTER, BEING_DELETED = "other-cluster", "being-deleted"
+OTHER_CLUSTER_OVERRIDE, BEING_DELETED_OVERRIDE = "other-cluster", "being-deleted"
 """The names with which `--override` skips these checks."""
 
 
-def check_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[str]) -> str:
+def check_same_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[str]) -> str:
     """Check that the snapshot was taken from the live cluster, by comparing the UIDs of the kube-system namespace.
 
     Return an empty string if the UIDs match. Return a warning if they cannot be compared, or if they differ and the
@@ -32,25 +32,25 @@ def check_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[st
     if uid == snapshot_uid:
         return ""
     difference = f"kube-system has UID {uid} here and {snapshot_uid} in the snapshot"
-    if OTHER_CLUSTER in overrides:
+    if OTHER_CLUSTER_OVERRIDE in overrides:
         return f"another cluster: {difference}"
-    advice = f"use a snapshot of this cluster; to migrate objects, add --override {OTHER_CLUSTER}"
+    advice = f"use a snapshot of this cluster; to migrate objects, add --override {OTHER_CLUSTER_OVERRIDE}"
     raise RefusedError(with_advice(f"the snapshot is from another cluster: {difference}", advice))
 
 
-def refuse_deletion(values: Values, overrides: Collection[str]) -> None:
+def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) -> None:
     """Raise RefusedError if one of the objects was being deleted when the snapshot was taken, unless overridden."""
     deletion_times = {
         key: str(deleted_at)
         for key, value in values.items()
         if (deleted_at := value["metadata"].get("deletionTimestamp"))
     }
-    if not deletion_times or BEING_DELETED in overrides:
+    if not deletion_times or BEING_DELETED_OVERRIDE in overrides:
         return
     names = ", ".join(truncate_list([kubectl_name(key) for key in deletion_times]))
     advice = (
         f"use an earlier backup, from before {min(deletion_times.values())}; to recover only what is left "
-        f"in this one, add --override {BEING_DELETED}"
+        f"in this one, add --override {BEING_DELETED_OVERRIDE}"
     )
     raise RefusedError(
         with_advice(f"the snapshot was taken during the deletion of {names}, so it may be incomplete", advice)

@@ -6,43 +6,43 @@ from collections.abc import Mapping
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.authored import for_apply, for_create, is_generated_token
-from orchestrator.core.objects.differences import differences
-from orchestrator.core.objects.recovery import BEING_DELETED, Item, RecoveryAction
+from orchestrator.core.objects.differences import diff_fields
+from orchestrator.core.objects.recovery import BEING_DELETED_REASON, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.sanitize import is_generated_token, manifest_for_apply, manifest_for_create
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
 
-def decide(
-    key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replaces: bool, with_status: bool = False
-) -> Item:
+def decide_action(
+    key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replace_existing: bool, with_status: bool = False
+) -> RecoveryItem:
     """Decide how to recover the snapshot's object ``value``, given the API server's response to a GET for it.
 
     A missing object is created, with its status if ``with_status`` is set. A live object that differs is replaced only
     if ``replace_existing`` is set.
     """
     if live.status == 404:
-        return Item(key, RecoveryAction.CREATE, value=for_create(value, with_status=with_status))
-    if not live.is_good:
-        return Item(key, RecoveryAction.IN_THE_WAY, live.message)
+        return RecoveryItem(key, RecoveryAction.CREATE, value=manifest_for_create(value, with_status=with_status))
+    if not live.is_success:
+        return RecoveryItem(key, RecoveryAction.CONFLICT, live.message)
     try:
-        return _compare(key, for_apply(value), live.body, replaces=replaces)
+        return _compare(key, manifest_for_apply(value), live.body, replaces=replace_existing)
     except (AttributeError, KeyError, TypeError):
-        return Item(key, RecoveryAction.IN_THE_WAY, "the API server returned an invalid object")
+        return RecoveryItem(key, RecoveryAction.CONFLICT, "the API server returned an invalid object")
 
 
-def _compare(key: ObjectKey, desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
+def _compare(key: ObjectKey, desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> RecoveryItem:
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
-        return Item(key, RecoveryAction.IN_THE_WAY, BEING_DELETED)
-    changed_paths = tuple(change.path for change in differences(desired, for_apply(live)))
+        return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON)
+    changed_paths = tuple(change.path for change in diff_fields(desired, manifest_for_apply(live)))
     if not changed_paths:
-        return Item(key, RecoveryAction.SAME)
+        return RecoveryItem(key, RecoveryAction.SAME)
     reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
     if not replaces:
-        return Item(key, RecoveryAction.DIFFERS, reason)
-    return Item(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
+        return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
+    return RecoveryItem(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
 
 
 def _describe_last_write(metadata: Mapping[str, Json]) -> str:

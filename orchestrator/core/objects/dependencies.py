@@ -5,15 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from orchestrator.core.objects.authored import ACCOUNT, OF_ACCOUNT, built_in_kind
-from orchestrator.core.objects.recovery import CLAIMS, Values
+from orchestrator.core.objects.recovery import VOLUME_CLAIMS, ObjectsByKey
+from orchestrator.core.objects.sanitize import ACCOUNT_CREDENTIAL_TYPE, ACCOUNT_NAME_ANNOTATION, built_in_kind
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
-BINDINGS, _CLUSTER_ROLES, _STORAGE_CLASSES = "clusterrolebindings", "clusterroles", "storageclasses"
-CLUSTER_WIDE = (BINDINGS, _CLUSTER_ROLES, _STORAGE_CLASSES, "ingressclasses", "priorityclasses", "runtimeclasses")
-WEBHOOKS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
+CLUSTER_ROLE_BINDINGS, _CLUSTER_ROLES, _STORAGE_CLASSES = "clusterrolebindings", "clusterroles", "storageclasses"
+DEPENDENCY_RESOURCES = (
+    CLUSTER_ROLE_BINDINGS,
+    _CLUSTER_ROLES,
+    _STORAGE_CLASSES,
+    "ingressclasses",
+    "priorityclasses",
+    "runtimeclasses",
+)
+WEBHOOK_RESOURCES = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 _TEMPLATE_PATH = ("spec", "template", "spec")
 _POD_SPEC_PATHS = {
     "CronJob": ("spec", "jobTemplate", *_TEMPLATE_PATH),
@@ -24,7 +31,7 @@ _POD_SPEC_PATHS = {
 }
 
 
-def needs(values: Values, bindings: Values) -> dict[ObjectKey, ObjectKey]:
+def cluster_wide_dependencies(values: ObjectsByKey, bindings: ObjectsByKey) -> dict[ObjectKey, ObjectKey]:
     """Map each cluster-wide object that ``values`` need but do not include to one object that needs it.
 
     ``bindings`` are the snapshot's ClusterRoleBindings. A selected service account needs the bindings that grant it
@@ -50,11 +57,13 @@ def _referenced_objects(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[O
         refs += [("priorityclasses", pod.get("priorityClassName")), ("runtimeclasses", pod.get("runtimeClassName"))]
         claims = _get_path(value, "spec", "volumeClaimTemplates") or ()
         refs += [(_STORAGE_CLASSES, _get_path(claim, "spec", "storageClassName")) for claim in claims]
-    elif key.resource == CLAIMS:
+    elif key.resource == VOLUME_CLAIMS:
         refs.append((_STORAGE_CLASSES, _get_path(value, "spec", "storageClassName")))
     elif key.resource == "ingress":
         refs.append(("ingressclasses", _get_path(value, "spec", "ingressClassName")))
-    elif key.resource in ("rolebindings", BINDINGS) and _get_path(value, "roleRef", "kind") == "ClusterRole":
+    elif (
+        key.resource in ("rolebindings", CLUSTER_ROLE_BINDINGS) and _get_path(value, "roleRef", "kind") == "ClusterRole"
+    ):
         refs.append((_CLUSTER_ROLES, _get_path(value, "roleRef", "name")))
     return (ObjectKey(resource, "", name) for resource, name in refs if name)
 
@@ -66,13 +75,17 @@ def _get_path(value: Json, *path: str) -> Json:
     return value
 
 
-def account_of_token(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKey | None:
+def token_service_account(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKey | None:
     """Return the key of the service account that a token Secret belongs to.
 
     The token controller deletes a token Secret whose account does not exist. Return None for other objects, and for
     tokens of the `default` account, which every namespace has.
     """
-    name = _get_path(value, "metadata", "annotations", ACCOUNT) if value.get("type") == OF_ACCOUNT else None
+    name = (
+        _get_path(value, "metadata", "annotations", ACCOUNT_NAME_ANNOTATION)
+        if value.get("type") == ACCOUNT_CREDENTIAL_TYPE
+        else None
+    )
     return ObjectKey("serviceaccounts", key.namespace, name) if name and name != "default" else None
 
 
@@ -81,7 +94,7 @@ def runs_pods(value: Mapping[str, Json]) -> bool:
     return built_in_kind(value) in _POD_SPEC_PATHS
 
 
-def webhook_fault(webhook: str, configurations: Mapping[str, Iterable[Mapping[str, Json]]]) -> str:
+def describe_webhook_failure(webhook: str, configurations: Mapping[str, Iterable[Mapping[str, Json]]]) -> str:
     """Return a message about an unresponsive webhook that names the configuration in which it is defined.
 
     ``configurations`` holds the live webhook configurations, grouped by resource.

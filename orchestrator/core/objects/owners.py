@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
-from orchestrator.core.objects.recovery import WRITTEN, Item, RecoveryAction, Values
+from orchestrator.core.objects.recovery import WRITE_ACTIONS, ObjectsByKey, RecoveryAction, RecoveryItem
 
 Json = Any
-Reference = Mapping[str, Json]
+OwnerReference = Mapping[str, Json]
 
 
 class Owner(NamedTuple):
@@ -28,28 +28,28 @@ class Owner(NamedTuple):
     uid: str
 
 
-def references(value: Mapping[str, Json]) -> list[Reference]:
+def owner_references(value: Mapping[str, Json]) -> list[OwnerReference]:
     """Return the owner references of an object."""
     return value["metadata"].get("ownerReferences") or []
 
 
-def owners_of(values: Values) -> list[Owner]:
+def distinct_owners(values: ObjectsByKey) -> list[Owner]:
     """Return the distinct owners of these objects, sorted."""
     return sorted(
         {
             Owner(ref["apiVersion"], ref["kind"], key.namespace, ref["name"], ref["uid"])
             for key, value in values.items()
-            for ref in references(value)
+            for ref in owner_references(value)
         }
     )
 
 
-def ask_resources(api_version: str) -> ApiRequest:
+def discovery_request(api_version: str) -> ApiRequest:
     """Return the discovery request that lists the resources of an API version."""
     return ApiRequest("GET", f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}")
 
 
-def ask_owner(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
+def owner_request(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
     """Return the request that reads an owner, or None if the API server does not serve its kind.
 
     ``resources`` is the response to ``discovery_request``.
@@ -57,24 +57,24 @@ def ask_owner(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
     for resource in resources.body.get("resources") or ():
         if resource.get("kind") == owner.kind and "/" not in resource["name"]:
             scope = f"/namespaces/{quote(owner.namespace, safe='')}" if resource.get("namespaced") else ""
-            base = ask_resources(owner.api_version).path
+            base = discovery_request(owner.api_version).path
             return ApiRequest("GET", f"{base}{scope}/{quote(resource['name'])}/{quote(owner.name, safe='')}")
     return None
 
 
-def live_uid(answer: ApiResponse) -> str:
+def live_uid(response: ApiResponse) -> str:
     """Return the UID of the object in a response, or an empty string if it was not returned or is being deleted."""
-    metadata = answer.body.get("metadata") or {}
-    return str(metadata.get("uid") or "") if answer.is_good and not metadata.get("deletionTimestamp") else ""
+    metadata = response.body.get("metadata") or {}
+    return str(metadata.get("uid") or "") if response.is_success and not metadata.get("deletionTimestamp") else ""
 
 
-def with_owners(
-    item: Item,
+def with_owner_references(
+    item: RecoveryItem,
     stored: Mapping[str, Json],
     live: ApiResponse,
-    alive: Mapping[tuple[str, str], str],
-    coming: Collection[str],
-) -> Item:
+    live_uids: Mapping[tuple[str, str], str],
+    pending_uids: Collection[str],
+) -> RecoveryItem:
     """Return the item with its old references to those owners that still exist or are being recovered too.
 
     A live object gets its references back in two cases: it has none, as after an interrupted recovery, or they point
@@ -87,79 +87,86 @@ def with_owners(
         live_uids: The current UID of each existing owner, keyed by namespace and by its UID in the snapshot.
         pending_uids: The UIDs in the snapshot of the objects that the recovery will create.
     """
-    if item.fate is RecoveryAction.IN_THE_WAY:
+    if item.action is RecoveryAction.CONFLICT:
         return item
-    namespace, is_new = item.key.namespace, item.fate is RecoveryAction.CREATE
-    live_refs = [] if is_new else references(live.body)
+    namespace, is_new = item.key.namespace, item.action is RecoveryAction.CREATE
+    live_refs = [] if is_new else owner_references(live.body)
     referenced = {ref["uid"] for ref in live_refs}
-    stale = {uid for uid in referenced if uid in coming or alive.get((namespace, uid), uid) != uid}
-    if not stale and (live_refs or item.fate is RecoveryAction.DIFFERS):
+    stale = {uid for uid in referenced if uid in pending_uids or live_uids.get((namespace, uid), uid) != uid}
+    if not stale and (live_refs or item.action is RecoveryAction.DIFFERS):
         return item
-    lost_refs = [ref for ref in references(stored) if not live_refs or ref["uid"] in stale]
-    restored = [{**ref, "uid": alive[namespace, ref["uid"]]} for ref in lost_refs if (namespace, ref["uid"]) in alive]
-    absent = [ref for ref in lost_refs if (namespace, ref["uid"]) not in alive]
-    pending = [ref for ref in absent if ref["uid"] in coming]
+    lost_refs = [ref for ref in owner_references(stored) if not live_refs or ref["uid"] in stale]
+    restored = [
+        {**ref, "uid": live_uids[namespace, ref["uid"]]} for ref in lost_refs if (namespace, ref["uid"]) in live_uids
+    ]
+    absent = [ref for ref in lost_refs if (namespace, ref["uid"]) not in live_uids]
+    pending = [ref for ref in absent if ref["uid"] in pending_uids]
     if is_new and (gone := [ref for ref in absent if ref not in pending]):
-        item = item.noting(f"without its owner {_format_owners(gone)}, which is gone or cannot be read")
+        item = item.with_remark(f"without its owner {_format_owners(gone)}, which is gone or cannot be read")
     if not (restored or pending):
         return item
     if not is_new:
-        item = item.noting(f"to its owner {_format_owners([*restored, *pending])}")
-    if item.fate not in WRITTEN:
+        item = item.with_remark(f"to its owner {_format_owners([*restored, *pending])}")
+    if item.action not in WRITE_ACTIONS:
         metadata = {"name": item.key.name, "uid": live.body["metadata"]["uid"]}
         body = {"apiVersion": live.body["apiVersion"], "kind": live.body["kind"], "metadata": metadata}
-        item = replace(item, fate=RecoveryAction.RECONNECT, value=body)
+        item = replace(item, action=RecoveryAction.RECONNECT, value=body)
     owners = [*(ref for ref in live_refs if ref["uid"] not in stale), *restored]
     return replace(
         item,
         value=_with_references(item.value, owners) if owners or live_refs else item.value,
-        later_owners=tuple(pending),
+        pending_owners=tuple(pending),
     )
 
 
-def _format_owners(owners: Iterable[Reference]) -> str:
+def _format_owners(owners: Iterable[OwnerReference]) -> str:
     return ", ".join(f"{owner['kind']} {owner['name']}" for owner in owners)
 
 
-def _with_references(value: Mapping[str, Json], owners: list[Reference]) -> Mapping[str, Json]:
+def _with_references(value: Mapping[str, Json], owners: list[OwnerReference]) -> Mapping[str, Json]:
     return {**value, "metadata": {**value["metadata"], "ownerReferences": owners}}
 
 
-def dependents_first(items: Iterable[Item]) -> list[Item]:
+def order_dependents_first(items: Iterable[RecoveryItem]) -> list[RecoveryItem]:
     """Return the items with a ``write_order`` that puts dependents before their owners.
 
     A Kubernetes operator that finds an owner without its dependents would create new ones.
     """
     items = list(items)
-    by_uid = {item.uid: item for item in items if item.later_owners}
+    by_uid = {item.snapshot_uid: item for item in items if item.pending_owners}
 
-    def count_ancestors(item: Item) -> int:
+    def count_ancestors(item: RecoveryItem) -> int:
         ancestor_uids: set[str] = set()
-        while item.later_owners and (uid := item.later_owners[0]["uid"]) not in ancestor_uids:
+        while item.pending_owners and (uid := item.pending_owners[0]["uid"]) not in ancestor_uids:
             ancestor_uids.add(uid)
             if uid not in by_uid:
                 break
             item = by_uid[uid]
         return len(ancestor_uids)
 
-    return [replace(item, turn=item.turn - count_ancestors(item)) if item.later_owners else item for item in items]
+    return [
+        replace(item, write_order=item.write_order - count_ancestors(item)) if item.pending_owners else item
+        for item in items
+    ]
 
 
-def adopt(item: Item, new_uids: Mapping[str, str]) -> Item:
+def attach_created_owners(item: RecoveryItem, new_uids: Mapping[str, str]) -> RecoveryItem:
     """Return the item with references to those pending owners that have been created by now.
 
     ``new_uids`` maps the UID that each created object had in the snapshot to its new UID.
     """
-    new_refs = [{**ref, "uid": new_uids[ref["uid"]]} for ref in item.later_owners if ref["uid"] in new_uids]
+    new_refs = [{**ref, "uid": new_uids[ref["uid"]]} for ref in item.pending_owners if ref["uid"] in new_uids]
     if not new_refs:
         return item
-    still_pending = tuple(ref for ref in item.later_owners if ref["uid"] not in new_uids)
+    still_pending = tuple(ref for ref in item.pending_owners if ref["uid"] not in new_uids)
     return replace(
-        item, value=_with_references(item.value, [*references(item.value), *new_refs]), later_owners=still_pending
+        item,
+        value=_with_references(item.value, [*owner_references(item.value), *new_refs]),
+        pending_owners=still_pending,
     )
 
 
-def managers_of(stored: Mapping[str, Json]) -> tuple[Mapping[str, Json], ...]:
+def managed_fields_to_restore(stored: Mapping[str, Json]) -> tuple[Mapping[str, Json], ...]:
     """Return the managedFields to restore: those of an object that is managed by server-side apply, otherwise none.
 
     Without them, the orchestrator would own every field, and the next apply that changes a value would conflict.

@@ -13,10 +13,10 @@ from typing import Any
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
-Values = Mapping[ObjectKey, Mapping[str, Json]]
+ObjectsByKey = Mapping[ObjectKey, Mapping[str, Json]]
 
-DEFINITIONS, NAMESPACES = "customresourcedefinitions.apiextensions.k8s.io", "namespaces"
-CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
+CRDS, NAMESPACES = "customresourcedefinitions.apiextensions.k8s.io", "namespaces"
+VOLUME_CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 _RESOURCE_ORDER = """
 namespaces customresourcedefinitions
 storageclasses volumeattributesclasses priorityclasses runtimeclasses ingressclasses deviceclasses persistentvolumes
@@ -41,19 +41,19 @@ class RecoveryAction(StrEnum):
     RECONNECT = "reconnect"  # patch a live volume to bind its PVC again, or a live object to restore its owners
     SAME = "same"  # the live object equals the snapshot's
     DIFFERS = "differs"  # the live object differs and is left unchanged
-    IN_THE_WAY = "in the way"  # the state of the cluster prevents the recovery
-    MADE_AGAIN = "made again"  # skipped, because the cluster recreates the object
-    ENDED = "ended"  # skipped, because finished work such as a completed Job would run again
+    CONFLICT = "in the way"  # the state of the cluster prevents the recovery
+    RECREATED_BY_CONTROLLER = "made again"  # skipped, because the cluster recreates the object
+    FINISHED = "ended"  # skipped, because finished work such as a completed Job would run again
     EXCLUDED = "excluded"  # skipped, because objects of this resource are only recovered when they are named
     UNREADABLE = "unreadable"
 
 
-WRITTEN = (RecoveryAction.CREATE, RecoveryAction.REPLACE, RecoveryAction.RECONNECT)
-BEING_DELETED = "it is being deleted"
+WRITE_ACTIONS = (RecoveryAction.CREATE, RecoveryAction.REPLACE, RecoveryAction.RECONNECT)
+BEING_DELETED_REASON = "it is being deleted"
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class RecoveryItem:
     """The planned recovery of one object.
 
     Attributes:
@@ -69,14 +69,14 @@ class Item:
     """
 
     key: ObjectKey
-    fate: RecoveryAction
-    why: str = ""
+    action: RecoveryAction
+    reason: str = ""
     value: Mapping[str, Json] = field(default_factory=dict, repr=False)
-    uid: str = ""
-    later_owners: tuple[Mapping[str, Json], ...] = ()
-    managers: tuple[Mapping[str, Json], ...] = field(default=(), repr=False)
-    turn: int = 0
-    changed: tuple[str, ...] = ()
+    snapshot_uid: str = ""
+    pending_owners: tuple[Mapping[str, Json], ...] = ()
+    managed_fields: tuple[Mapping[str, Json], ...] = field(default=(), repr=False)
+    write_order: int = 0
+    changed_fields: tuple[str, ...] = ()
     is_waiting: bool = False
     was_encrypted: bool = False
 
@@ -85,13 +85,13 @@ class Item:
         """Whether the object's data must be kept out of messages."""
         return self.was_encrypted or self.key.resource == "secrets"
 
-    def noting(self, text: str) -> Item:
+    def with_remark(self, text: str) -> RecoveryItem:
         """Return the item with ``text`` appended to its ``reason``."""
-        return replace(self, why=f"{self.why}; {text}" if self.why else text)
+        return replace(self, reason=f"{self.reason}; {text}" if self.reason else text)
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
+class RecoveryPlan:
     """The planned recovery of all selected objects.
 
     Attributes:
@@ -103,21 +103,21 @@ class Recovery:
         unselected_resources: The custom resources whose definition is selected, but none of whose objects are.
     """
 
-    items: tuple[Item, ...]
-    refused: Mapping[ObjectKey, str]
-    unknown: Mapping[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
-    missing: Mapping[ObjectKey, ObjectKey] = field(default_factory=dict)
+    items: tuple[RecoveryItem, ...]
+    rejections: Mapping[ObjectKey, str]
+    unknown_fields: Mapping[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
+    missing_dependencies: Mapping[ObjectKey, ObjectKey] = field(default_factory=dict)
     cluster_check: str = ""
-    instances: tuple[str, ...] = ()
+    unselected_resources: tuple[str, ...] = ()
 
     @property
-    def written(self) -> tuple[Item, ...]:
+    def items_to_write(self) -> tuple[RecoveryItem, ...]:
         """The items that require a write to the cluster."""
-        return tuple(item for item in self.items if item.fate in WRITTEN)
+        return tuple(item for item in self.items if item.action in WRITE_ACTIONS)
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RecoveryOutcome:
     """The result of carrying out a recovery plan.
 
     Attributes:
@@ -129,29 +129,29 @@ class Outcome:
     remarks: Mapping[ObjectKey, str] = field(default_factory=dict)
 
 
-def in_order(items: Iterable[Item]) -> tuple[Item, ...]:
+def sort_for_writing(items: Iterable[RecoveryItem]) -> tuple[RecoveryItem, ...]:
     """Return the items in write order, with one item per object.
 
     A volume may have two items: one because it was selected, and one because its PersistentVolumeClaim needs it. The
     item that reconnects the volume takes precedence.
     """
-    reconnects_last = sorted(items, key=lambda item: item.fate is RecoveryAction.RECONNECT)
+    reconnects_last = sorted(items, key=lambda item: item.action is RecoveryAction.RECONNECT)
     by_key = {item.key: item for item in reconnects_last}
-    return tuple(sorted(by_key.values(), key=lambda item: (stage_of(item), item.key)))
+    return tuple(sorted(by_key.values(), key=lambda item: (write_stage(item), item.key)))
 
 
-def stage_of(item: Item) -> tuple[int, int]:
+def write_stage(item: RecoveryItem) -> tuple[int, int]:
     """Return the item's stage in the write order. Items in the same stage can be written concurrently."""
-    return place_of(item.key)[0], item.turn
+    return creation_sort_key(item.key)[0], item.write_order
 
 
-def place_of(key: ObjectKey) -> tuple[int, ObjectKey]:
+def creation_sort_key(key: ObjectKey) -> tuple[int, ObjectKey]:
     """Return a sort key that puts objects into an order in which they can be created."""
     return _RANKS.get(key.resource.partition(".")[0], _RANKS["*"]), key
 
 
-def parents(keys: Iterable[ObjectKey]) -> frozenset[ObjectKey]:
+def prerequisite_keys(keys: Iterable[ObjectKey]) -> frozenset[ObjectKey]:
     """Return the keys of the namespaces and CustomResourceDefinitions that must exist before these objects."""
     keys = tuple(keys)
     namespaces = {ObjectKey(NAMESPACES, "", key.namespace) for key in keys if key.namespace}
-    return frozenset(namespaces | {ObjectKey(DEFINITIONS, "", key.resource) for key in keys if "." in key.resource})
+    return frozenset(namespaces | {ObjectKey(CRDS, "", key.resource) for key in keys if "." in key.resource})

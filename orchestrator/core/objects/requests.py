@@ -8,8 +8,8 @@ from typing import Any
 from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import APPLY_PATCH, MERGE_PATCH, ApiRequest, ApiResponse
-from orchestrator.core.objects.recovery import Item, RecoveryAction
-from orchestrator.kubernetes.api_groups import served_as
+from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
+from orchestrator.kubernetes.api_groups import api_resource
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -18,29 +18,29 @@ _RETRYABLE_MESSAGES = ("not found", "status unknown for quota")
 _WEBHOOK_FAILURE = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|conversion webhook for (.+?) failed')
 
 
-def ask_for(key: ObjectKey, api_version: str) -> ApiRequest:
+def get_object_request(key: ObjectKey, api_version: str) -> ApiRequest:
     """Return the request that reads one object."""
     return ApiRequest("GET", f"{_collection_path(key, api_version)}/{quote(key.name, safe='')}")
 
 
-def write(item: Item, *, rehearse_in: str | None = None) -> ApiRequest:
+def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -> ApiRequest:
     """Return the request that creates, replaces or patches the item's object.
 
     Unless ``dry_run_namespace`` is None, the request is a dry run. An empty string runs it in the object's own
     namespace. Any other value names a substitute, for objects whose own namespace does not exist yet.
     """
     key, value = item.key, item.value
-    if rehearse_in and key.namespace:
-        key = key._replace(namespace=rehearse_in)
-        value = {**value, "metadata": {**value["metadata"], "namespace": rehearse_in}}
+    if dry_run_namespace and key.namespace:
+        key = key._replace(namespace=dry_run_namespace)
+        value = {**value, "metadata": {**value["metadata"], "namespace": dry_run_namespace}}
     collection = _collection_path(key, value["apiVersion"])
     path = f"{collection}/{quote(key.name, safe='')}"
     options = "?fieldManager=orchestrator&fieldValidation=Strict"
-    if rehearse_in is not None:
+    if dry_run_namespace is not None:
         options += "&dryRun=All"
-    if item.fate is RecoveryAction.REPLACE:
+    if item.action is RecoveryAction.REPLACE:
         return ApiRequest("PUT", path + options, value)
-    if item.fate is RecoveryAction.RECONNECT:
+    if item.action is RecoveryAction.RECONNECT:
         return ApiRequest("PATCH", path + options, value, MERGE_PATCH)
     if (key.resource, key.name) == ("serviceaccounts", "default"):  # a controller creates it with the namespace
         return ApiRequest("PATCH", f"{path}{options}&force=true", value, APPLY_PATCH)
@@ -50,41 +50,45 @@ def write(item: Item, *, rehearse_in: str | None = None) -> ApiRequest:
 def _collection_path(key: ObjectKey, api_version: str) -> str:
     """Return the URL path of the collection that contains the object."""
     base = f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}"
-    plural = served_as(key.resource).rpartition("/")[2]
+    plural = api_resource(key.resource).rpartition("/")[2]
     return f"{base}/namespaces/{quote(key.namespace, safe='')}/{plural}" if key.namespace else f"{base}/{plural}"
 
 
-def patch_metadata(key: ObjectKey, api_version: str, metadata: Mapping[str, Json]) -> ApiRequest:
+def metadata_patch_request(key: ObjectKey, api_version: str, metadata: Mapping[str, Json]) -> ApiRequest:
     """Return the request that sets these fields of an object's metadata."""
-    path = f"{ask_for(key, api_version).path}?fieldManager=orchestrator"
+    path = f"{get_object_request(key, api_version).path}?fieldManager=orchestrator"
     return ApiRequest("PATCH", path, {"metadata": metadata}, MERGE_PATCH)
 
 
-def is_early(item: Item, answer: ApiResponse) -> bool:
+def is_retryable(item: RecoveryItem, response: ApiResponse) -> bool:
     """Return whether a write was rejected only because a dependency is not ready yet or the API server is busy."""
-    if answer.status == 404 or (answer.status == 403 and any(text in answer.message for text in _RETRYABLE_MESSAGES)):
+    if response.status == 404 or (
+        response.status == 403 and any(text in response.message for text in _RETRYABLE_MESSAGES)
+    ):
         return True
-    return answer.status == 429 or (item.fate is RecoveryAction.CREATE and answer.body.get("reason") == "Conflict")
+    return response.status == 429 or (
+        item.action is RecoveryAction.CREATE and response.body.get("reason") == "Conflict"
+    )
 
 
-def failed_webhook(answer: ApiResponse) -> str:
+def failed_webhook(response: ApiResponse) -> str:
     """Return the name of the webhook that the API server failed to call, or an empty string.
 
     A conversion webhook has no name, so the API that it converts is returned instead.
     """
-    match = _WEBHOOK_FAILURE.search(answer.message) if answer.status >= 500 else None
+    match = _WEBHOOK_FAILURE.search(response.message) if response.status >= 500 else None
     return (match[1] or match[2]) if match else ""
 
 
-def is_taken(answer: ApiResponse) -> bool:
+def is_write_conflict(response: ApiResponse) -> bool:
     """Return whether a write was rejected because the object was created or changed after it was read.
 
     The other writer may be the orchestrator itself, because it sends a request again if the connection breaks.
     """
-    return answer.body.get("reason") in ("AlreadyExists", "Conflict")
+    return response.body.get("reason") in ("AlreadyExists", "Conflict")
 
 
-def refusal(item: Item, answer: ApiResponse) -> str:
+def rejection_message(item: RecoveryItem, response: ApiResponse) -> str:
     """Return the API server's reason for rejecting a write. If the object is secret, quoted values are cut off."""
-    message = answer.message
+    message = response.message
     return message.partition("Invalid value")[0].rstrip(": ") if item.is_secret else message

@@ -17,12 +17,12 @@ _PER_VERSION_FIELDS = {"validation": "schema", "subresources": "subresources"}
 _COLUMNS = "additionalPrinterColumns"
 
 
-def group_of(value: Mapping[str, Json]) -> str:
+def api_group(value: Mapping[str, Json]) -> str:
     """Return the object's API group, which is empty for the core group."""
     return str(value["apiVersion"]).rpartition("/")[0]
 
 
-def in_served_version(value: Mapping[str, Json], group: ApiResponse | None) -> dict[str, Json]:
+def to_served_version(value: Mapping[str, Json], group: ApiResponse | None) -> dict[str, Json]:
     """Return the object with its group's preferred API version if its own version is not served.
 
     ``group`` is the API server's discovery response for the object's API group. Only `apiVersion` is changed. If the
@@ -35,7 +35,7 @@ def in_served_version(value: Mapping[str, Json], group: ApiResponse | None) -> d
     return {**value, "apiVersion": (group.body.get("preferredVersion") or {}).get("groupVersion") or versions[0]}
 
 
-def definition_v1(value: Mapping[str, Json]) -> dict[str, Json]:
+def convert_crd_to_v1(value: Mapping[str, Json]) -> dict[str, Json]:
     """Convert a CustomResourceDefinition from v1beta1 to v1. Any other object is returned unchanged.
 
     All Kubernetes releases store definitions as v1beta1. That format has top-level settings that apply to all
@@ -68,11 +68,11 @@ def _convert_columns(version: Mapping[str, Json]) -> dict[str, Json]:
     return {**version, _COLUMNS: columns} if columns else dict(version)
 
 
-def stores_status(definition: Mapping[str, Json], api_version: str) -> bool:
+def has_inline_status(definition: Mapping[str, Json], api_version: str) -> bool:
     """Return whether a custom object's status is written together with the object.
 
     That is the case if its version in the CustomResourceDefinition has no status subresource.
     """
-    versions = definition_v1(definition)["spec"]["versions"]
+    versions = convert_crd_to_v1(definition)["spec"]["versions"]
     name = api_version.rpartition("/")[2]
     return any(entry["name"] == name and (entry.get("subresources") or {}).get("status") is None for entry in versions)

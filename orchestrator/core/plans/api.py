@@ -11,16 +11,16 @@ from dataclasses import dataclass
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.queries import api_values
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Probe, Query, Step
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import ApiHost, Master
-from orchestrator.core.plans.steps import call_step, folder_of, look, script_step
-from orchestrator.core.proof.api_answers import API_READY
+from orchestrator.core.plans.steps import call_step, query_script, script_step, step_dir
+from orchestrator.core.proof.api_queries import API_READY_SCRIPT
 
 
 @dataclass(frozen=True, slots=True)
-class ApiStart:
+class ApiStartPlanner:
     """The planner for starting API servers and controllers.
 
     ``stopped_by`` is the run that stopped them. It is empty if ``run`` stopped them itself.
@@ -28,54 +28,54 @@ class ApiStart:
 
     distro: Distro
     run: str
-    undone: str = ""
+    stopped_by: str = ""
 
-    def steps(self, machine: Master | ApiHost, *, waits: bool = True) -> Iterable[Step]:
+    def steps(self, machine: Master | ApiHost, *, wait_for_ready: bool = True) -> Iterable[Step]:
         """Yield the steps that start the components which do not start together with etcd.
 
         With ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
         """
-        host, facts, stopped_by = machine.host, machine.view, self.undone or self.run
+        host, facts, stopped_by = machine.host, machine.facts, self.stopped_by or self.run
         if isinstance(machine, ApiHost):
-            yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.undone}, rerunnable=True)
+            yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.stopped_by}, rerunnable=True)
         if start_api := self.distro.start_api(host, facts, stopped_by):
             yield call_step(StepName.API_START, machine, "start the API server", start_api)
         controllers = self.distro.start_controllers(host, facts, stopped_by)
-        if controllers and start_api and waits:
+        if controllers and start_api and wait_for_ready:
             yield self._wait_step(machine)
         if controllers:
             yield call_step(StepName.API_CONTROLLERS, machine, "start controller-manager and scheduler", controllers)
 
     def barrier(self, machines: Iterable[Master | ApiHost]) -> Probe | None:
         """Return the probe for ready API servers and running controllers, or None if there is no API server."""
-        queries = tuple(self._ready_query(machine) for machine in machines if machine.view.api.is_installed)
+        queries = tuple(self._ready_query(machine) for machine in machines if machine.facts.api.is_installed)
         return Probe(looks=queries, wait_s=timeouts.READY_WAIT_S) if queries else None
 
-    def lifts(self, machine: Master | ApiHost) -> str:
+    def start_step_dir(self, machine: Master | ApiHost) -> str:
         """Return the marker directory of the step that allows the host's API server to start again."""
-        starts_separately = self.distro.start_api(machine.host, machine.view, self.run)
-        return folder_of(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
+        starts_separately = self.distro.start_api(machine.host, machine.facts, self.run)
+        return step_dir(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
 
     def _wait_step(self, machine: Master | ApiHost) -> Step:
-        seconds = timeouts.CONTROLLERS_AFTER_S
+        seconds = timeouts.CONTROLLERS_WAIT_S
         return script_step(
             StepName.API_WAIT,
             machine,
             f"wait until the API server is ready, for {seconds} s at most",
-            {"seconds": str(seconds), **api_values(machine.host, machine.view, self.run)},
-            timeout_s=seconds + timeouts.MARK_S,
+            {"seconds": str(seconds), **api_values(machine.host, machine.facts, self.run)},
+            timeout_s=seconds + timeouts.SMALL_WRITE_S,
             rerunnable=True,
         )
 
     def _ready_query(self, machine: Master | ApiHost) -> Query:
         """Return a single query for the API server and the controllers, so that it fits into the steps' SSH call."""
-        controllers = self.distro.controllers(machine.host, machine.view)
+        controllers = self.distro.controllers(machine.host, machine.facts)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}
-        values: Values = {
-            "starts": self.lifts(machine),
-            **api_values(machine.host, machine.view, self.run),
+        values: ScriptValues = {
+            "starts": self.start_step_dir(machine),
+            **api_values(machine.host, machine.facts, self.run),
             **{key: words for key, words in names.items() if words},
         }
         question = "the API server on this host reports that it is ready"
         question += ", and controller-manager and scheduler run" if any(names.values()) else ""
-        return Query(host=machine.name, call=look(API_READY, values, question))
+        return Query(host=machine.name, call=query_script(API_READY_SCRIPT, values, question))

@@ -16,23 +16,23 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Probe, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import Master, masters_of
-from orchestrator.core.plans.rejoin import Rejoin
+from orchestrator.core.plans.master import Master, build_masters
+from orchestrator.core.plans.rejoin import RejoinPlanner
 from orchestrator.core.plans.safeguard import safeguard_phase
-from orchestrator.core.plans.steps import claim_phase, equal, look, one, release_step
+from orchestrator.core.plans.steps import claim_phase, equal_data_probe, probe_one, query_script, release_step
 
 
 @dataclass(frozen=True, slots=True)
-class Join:
+class JoinPlanner:
     """The planner for joining the member on ``host``. ``etcd_binary`` is a binary that the operator supplies."""
 
     inventory: Inventory
-    views: Mapping[str, HostFacts]
+    facts_by_host: Mapping[str, HostFacts]
     distro: Distro
     run: str
     laptop: str
     host: str
-    brought: ToolFile | None = None
+    etcd_binary: ToolFile | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         """Return the phases of the join."""
@@ -44,15 +44,19 @@ class Join:
             title = "prove that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
             return (*before, self._agent_phase(), start, self._release_phase())
-        rejoin = Rejoin(
-            self._joining, self._healthy_peers, self.distro, self.inventory.policies.stop_timeout, self.brought
+        rejoin = RejoinPlanner(
+            self._joining, self._healthy_peers, self.distro, self.inventory.policies.stop_timeout, self.etcd_binary
         )
-        after = (rejoin.start(self._equal_data_probe), *rejoin.api(), self._release_phase(*rejoin.let_go()))
-        return (*before, *rejoin.before(), *after)
+        after = (
+            rejoin.start_phase(self._equal_data_probe),
+            *rejoin.api_phases(),
+            self._release_phase(*rejoin.unhold_steps()),
+        )
+        return (*before, *rejoin.phases_before_start(), *after)
 
     @property
     def _masters(self) -> tuple[Master, ...]:
-        return masters_of(self.inventory, self.views, self.run)
+        return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
     def _joining(self) -> Master:
@@ -62,20 +66,20 @@ class Join:
     @property
     def _healthy_peers(self) -> tuple[Master, ...]:
         """The other masters that report a quorum. A preflight check has verified that there are enough of them."""
-        return tuple(master for master in self._masters if master.name != self.host and master.view.member.has_quorum)
+        return tuple(master for master in self._masters if master.name != self.host and master.facts.member.has_quorum)
 
     def _agent_phase(self) -> Phase:
         master = self._joining
         data = master.etcd.data
         values = {"state": master.state, "run": master.run, "data": data}
-        is_replaced = look("commit/is_reinitialized.sh", values, "the pod has left a new command-result")
-        title, request = self.distro.replace_member(master.view)
+        is_replaced = query_script("commit/is_reinitialized.sh", values, "the pod has left a new command-result")
+        title, request = self.distro.replace_member(master.facts)
         step = Step(
             id=f"{StepName.COMMIT_REINIT}/{master.name}",
             host=master.name,
             title=title,
             act=request,
-            done_if=one(master, is_replaced, wait_s=timeouts.PROVEN_WAIT_S),
+            done_if=probe_one(master, is_replaced, wait_s=timeouts.PROOF_WAIT_S),
             rerunnable=True,
         )
         phase_title = "remove the member, and let it rejoin the others"
@@ -85,10 +89,12 @@ class Join:
     def _equal_data_probe(self) -> Probe:
         cluster_ids = {
             facts.member.live.cluster_id
-            for name, facts in self.views.items()
+            for name, facts in self.facts_by_host.items()
             if name != self.host and facts.member.live
         }
-        return equal(self._masters, {"cluster_id": cluster_ids.pop()} if len(cluster_ids) == 1 else {}, serving=True)
+        return equal_data_probe(
+            self._masters, {"cluster_id": cluster_ids.pop()} if len(cluster_ids) == 1 else {}, serving=True
+        )
 
     def _release_phase(self, *first_steps: Step) -> Phase:
         steps = (*first_steps, *(release_step(master) for master in self._masters))

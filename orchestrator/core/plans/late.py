@@ -19,8 +19,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import is_loopback, name_of, port_of
-from orchestrator.core.hosts.static_pods import CONTROLLERS, Part
+from orchestrator.core.hosts.network import is_loopback, url_host, url_port
+from orchestrator.core.hosts.static_pods import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase
@@ -32,8 +32,8 @@ _START_PHASES = (PhaseName.START, PhaseName.API)
 _STOP_TO_COMMIT_PHASES = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
 
 
-def mark_by_quorum(
-    phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, bumps: bool
+def mark_quorum_phases(
+    phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, has_bump: bool
 ) -> tuple[Phase, ...]:
     """Return the phases of a manual restore, with ``by_quorum`` set on those that may run without a late master.
 
@@ -42,7 +42,7 @@ def mark_by_quorum(
     masters are down, which cannot be repeated later for one master.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
-    can_start_early = bumps and not has_volumes and _are_self_contained(inventory, masters)
+    can_start_early = has_bump and not has_volumes and _are_self_contained(inventory, masters)
     names = (*_STOP_TO_COMMIT_PHASES, *_START_PHASES) if can_start_early else _START_PHASES
     marked = [phase.model_copy(update={"by_quorum": phase.name in names}) for phase in phases]
     if inventory.policies.late_master is LateMaster.WAIT:
@@ -59,7 +59,7 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
     With the same members, the late masters are also a minority of the old cluster.
     """
     restored = {url for master in masters for url in master.etcd.peer_urls.split(",")}
-    old = [live.members.values() for master in masters if (live := master.view.member.live)]
+    old = [live.members.values() for master in masters if (live := master.facts.member.live)]
     return (
         not inventory.api_hosts
         and not inventory.left_out
@@ -70,14 +70,14 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
 
 def _is_self_contained(master: Master) -> bool:
     """Return whether the master's API server uses only the local etcd, and its controllers only that API server."""
-    facts, etcd = master.view, master.etcd
+    facts, etcd = master.facts, master.etcd
     member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
-    return _are_local(facts.api.etcd_servers, member_address, port_of(etcd.client_url), facts) and all(
+    return _are_local(facts.api.etcd_servers, member_address, url_port(etcd.client_url), facts) and all(
         _are_local(_api_server_urls(part, facts), facts.api.address, facts.api.port, facts) for part in CONTROLLERS
     )
 
 
-def _api_server_urls(part: Part, facts: HostFacts) -> Sequence[str]:
+def _api_server_urls(part: ControlPlaneComponent, facts: HostFacts) -> Sequence[str]:
     flags = dict(flag for pod in facts.pods if pod.part is part for flag in pod.flags)
     if "master" in flags:  # it overrides the kubeconfig
         return [flags["master"]]
@@ -98,6 +98,6 @@ def _are_local(urls: Sequence[str], bound_address: str, port: int, facts: HostFa
         return all(is_loopback(address) or address in facts.machine.own_addresses for address in addresses)
 
     try:
-        return bool(urls) and all(is_local(name_of(url)) and port_of(url) == port for url in urls)
+        return bool(urls) and all(is_local(url_host(url)) and url_port(url) == port for url in urls)
     except ValueError:  # not a URL
         return False

@@ -18,9 +18,9 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import PLAN_FORMAT, Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.summary import never_start
-from orchestrator.core.plans.volumes import with_masters
-from orchestrator.core.runs.late import ask_others
+from orchestrator.core.plans.summary import left_out_warnings
+from orchestrator.core.plans.volumes import with_hook_masters
+from orchestrator.core.runs.late import probe_without_hosts
 from orchestrator.errors import NextStep, RefusedError
 
 
@@ -36,10 +36,10 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     masters = tuple(host.name for host in inventory.masters)
     phases = tuple(_reduce_phase(phase, gone, masters) for phase in plan.phases)
     facts = tuple(fact for fact in plan.facts if fact.host not in gone)
-    old_warnings = never_start(plan.inventory, plan.strategy, plan.members)
-    new_warnings = never_start(inventory, plan.strategy, plan.members)
+    old_warnings = left_out_warnings(plan.inventory, plan.strategy, plan.members)
+    new_warnings = left_out_warnings(inventory, plan.strategy, plan.members)
     lost = (*(text for text in plan.lost if text not in old_warnings), *new_warnings)
-    phases = fit_quorum(plan.kind, inventory, phases)
+    phases = drop_waits_without_quorum(plan.kind, inventory, phases)
     changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
     return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
 
@@ -59,7 +59,7 @@ def refuse_minority(plan: Plan, way_out: NextStep) -> None:
         )
 
 
-def fit_quorum(kind: PlanKind, inventory: Inventory, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
+def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
     """Remove the quorum waits and worker restarts from an abort or a rollback that has too few masters for a quorum.
 
     Such an undo only frees the masters for a new restore. The phases of any other plan are returned unchanged.
@@ -97,7 +97,7 @@ def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -
 
 
 def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
-    step = with_masters(step, masters)
+    step = with_hook_masters(step, masters)
     if step.host in gone:
         # The first master only stores the markers of pauses and laptop hooks, so another master can take its place.
         return _move_to_host(step, masters[0]) if isinstance(step.act, Pause | LocalHook) else None
@@ -111,4 +111,4 @@ def _move_to_host(step: Step, host: str) -> Step:
 
 
 def _reduce_probe(probe: Probe | None, gone: Collection[str]) -> Probe | None:
-    return ask_others(probe, gone) if probe else None
+    return probe_without_hosts(probe, gone) if probe else None

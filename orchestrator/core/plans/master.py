@@ -17,7 +17,7 @@ class Master:
     """A master with its facts, its etcd configuration and the id of the run whose paths the properties return."""
 
     host: Host
-    view: HostFacts
+    facts: HostFacts
     etcd: EtcdConfig
     run: str
 
@@ -32,27 +32,27 @@ class Master:
         return self.host.paths.state
 
     @property
-    def folder(self) -> str:
+    def run_dir(self) -> str:
         """The run's directory on this host."""
         return f"{self.state}/{self.run}"
 
     @property
-    def snapshot(self) -> str:
+    def snapshot_path(self) -> str:
         """The path of the run's copy of the snapshot."""
-        return f"{self.folder}/snapshot.db"
+        return f"{self.run_dir}/snapshot.db"
 
     @property
-    def kept(self) -> str:
+    def kept_path(self) -> str:
         """The path to which the old member directory is moved.
 
         It is next to the data directory, or inside it if the data directory is a filesystem of its own.
         """
         return (
-            f"{self.etcd.data}.kr-{self.run}" if self.view.volume.keeps_beside else f"{self.etcd.data}/.kr-{self.run}"
+            f"{self.etcd.data}.kr-{self.run}" if self.facts.volume.keeps_beside else f"{self.etcd.data}/.kr-{self.run}"
         )
 
     @property
-    def kept_wal(self) -> str:
+    def kept_wal_path(self) -> str:
         """The path to which a separate WAL is moved, or empty if the WAL is in the data directory.
 
         It is inside the WAL directory, because that directory may be a mount point.
@@ -60,45 +60,45 @@ class Master:
         return f"{self.etcd.wal_dir}/.kr-{self.run}" if self.etcd.wal_dir else ""
 
     @property
-    def wal_and_kept(self) -> tuple[str, ...]:
+    def separate_wal_paths(self) -> tuple[str, ...]:
         """The separate WAL directory and the path to which its files are moved, or nothing without a separate WAL."""
-        return (self.etcd.wal_dir, self.kept_wal) if self.etcd.wal_dir else ()
+        return (self.etcd.wal_dir, self.kept_wal_path) if self.etcd.wal_dir else ()
 
     @property
-    def kept_words(self) -> str:
+    def kept_description(self) -> str:
         """The phrase for step titles that says where and how the old data is moved."""
-        wal = f"; its WAL, file by file, to {self.kept_wal}" if self.etcd.wal_dir else ""
-        return f"{self.kept}, by a rename{wal}"
+        wal = f"; its WAL, file by file, to {self.kept_wal_path}" if self.etcd.wal_dir else ""
+        return f"{self.kept_path}, by a rename{wal}"
 
     @property
-    def staged(self) -> str:
+    def staged_path(self) -> str:
         """The directory that the manual strategy restores into. It is beside the live data, so a rename suffices."""
         return f"{posixpath.dirname(self.etcd.member_path)}/.kr-{self.run}.staged"
 
     @property
-    def staged_wal(self) -> str:
+    def staged_wal_path(self) -> str:
         """The directory that a separate WAL is restored into, or empty if the WAL is in the data directory."""
-        return f"{self.kept_wal}.staged" if self.etcd.wal_dir else ""
+        return f"{self.kept_wal_path}.staged" if self.etcd.wal_dir else ""
 
     @property
-    def tool(self) -> str:
+    def tool_path(self) -> str:
         """The path of the run's copy of etcd's restore tool."""
-        return f"{self.folder}/etcdutl"
+        return f"{self.run_dir}/etcdutl"
 
     @property
-    def program(self) -> str:
+    def etcd_binary(self) -> str:
         """The path of the etcd binary: the installed one if there is one, and otherwise the run's copy."""
-        return self.etcd.program or f"{self.folder}/etcd"
+        return self.etcd.program or f"{self.run_dir}/etcd"
 
     @property
-    def left_by_join(self) -> tuple[str, ...]:
+    def join_leftovers(self) -> tuple[str, ...]:
         """The paths that an unfinished join may leave behind.
 
         These are the staged WAL, which etcd first creates with the suffix `.tmp` (etcd 3.5, server/storage/wal/wal.go),
         the temporary etcd's client socket, and the run's copy of the etcd binary.
         """
-        binary = () if self.etcd.program else (self.program, f"{self.program}.part")
-        wal = (self.staged_wal, f"{self.staged_wal}.tmp") if self.staged_wal else ()
+        binary = () if self.etcd.program else (self.etcd_binary, f"{self.etcd_binary}.part")
+        wal = (self.staged_wal_path, f"{self.staged_wal_path}.tmp") if self.staged_wal_path else ()
         return (*wal, f"{posixpath.dirname(self.etcd.member_path)}/kr-{self.run}:0", *binary)
 
     @property
@@ -113,7 +113,7 @@ class ApiHost:
     """A host with an API server and without an etcd member. It is stopped, held and started with the masters."""
 
     host: Host
-    view: HostFacts
+    facts: HostFacts
 
     @property
     def name(self) -> str:
@@ -144,17 +144,17 @@ class BareHost:
         return self.host.paths.state
 
     @property
-    def files(self) -> str:
+    def unpack_dir(self) -> str:
         """The directory into which the archive is unpacked."""
         return f"{self.state}/{self.run}/files"
 
     @property
-    def archive(self) -> str:
+    def archive_path(self) -> str:
         """The path of the archive on the host."""
-        return f"{self.files}.tar"
+        return f"{self.unpack_dir}.tar"
 
 
-class Named(Protocol):
+class NamedHost(Protocol):
     """Any host of a plan."""
 
     @property
@@ -162,7 +162,7 @@ class Named(Protocol):
         """The host's name in the inventory."""
 
 
-class Claimant(Named, Protocol):
+class ClaimableHost(NamedHost, Protocol):
     """A host that a run claims."""
 
     @property
@@ -174,12 +174,12 @@ class Claimant(Named, Protocol):
         """The id of the run that claims the host."""
 
 
-def api_hosts_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
+def build_api_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
     """Return the hosts that run an API server but no etcd member. Most clusters have none."""
     return tuple(ApiHost(host, facts_by_host[host.name]) for host in inventory.api_hosts)
 
 
-def masters_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
+def build_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
     """Return all masters of the inventory.
 
     Each must have an etcd configuration. A preflight check blocks the plan if one is unreadable.

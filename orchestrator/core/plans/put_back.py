@@ -9,19 +9,19 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
-from orchestrator.core.backups.catalog import FileFacts
+from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Phase, Push, Step
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import BareHost
-from orchestrator.core.plans.steps import all_of, claim_phase, is_ours, look, one, script_step
+from orchestrator.core.plans.steps import claim_phase, claim_query, probe_all, probe_one, query_script, script_step
 from orchestrator.core.text import pluralize
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class HostFileSet:
     """The files that one host receives.
 
     Attributes:
@@ -31,24 +31,24 @@ class Change:
         has_labels: Whether the archive has SELinux labels. If not, the files are labelled by the host's policy.
     """
 
-    archive: FileFacts
+    archive: FileFingerprint
     paths: tuple[str, ...]
     units: tuple[str, ...]
     has_labels: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class PutBack:
+class PutBackPlanner:
     """The planner for writing files to hosts. ``changes`` lists only the hosts that receive files."""
 
     inventory: Inventory
-    changes: Mapping[str, Change]
+    changes: Mapping[str, HostFileSet]
     run: str
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
         """Return the phases that claim the masters, stage and install the files, and release the masters."""
-        hosts = hosts_of(self.inventory, self.run)
+        hosts = build_bare_hosts(self.inventory, self.run)
         changing = tuple(host for host in hosts if host.name in self.changes)
         return (
             claim_phase(_only_masters(hosts), self.laptop),
@@ -56,22 +56,22 @@ class PutBack:
                 name=PhaseName.STAGE,
                 title="copy each master's files to it",
                 steps=tuple(step for host in changing for step in self._stage_steps(host)),
-                barrier=all_of(changing, _unpacked_query),
+                barrier=probe_all(changing, _unpacked_query),
             ),
             Phase(
                 name=PhaseName.COMMIT,
                 title="install the files",
                 steps=tuple(self._write_step(host) for host in changing),
-                requires=all_of(changing, _unpacked_query),
-                barrier=all_of(changing, self._in_place_query),
+                requires=probe_all(changing, _unpacked_query),
+                barrier=probe_all(changing, self._in_place_query),
             ),
             _release_phase(hosts, self.run),
         )
 
     def _stage_steps(self, host: BareHost) -> Iterable[Step]:
         archive = self.changes[host.name].archive
-        push = Push(path=host.archive, sha256=archive.sha256, size_bytes=archive.size_bytes)
-        done = one(host, _unpacked_query(host))  # a laptop that resumes may lack the archive, or its key
+        push = Push(path=host.archive_path, sha256=archive.sha256, size_bytes=archive.size_bytes)
+        done = probe_one(host, _unpacked_query(host))  # a laptop that resumes may lack the archive, or its key
         yield Step(
             id=f"{StepName.STAGE_PUSH}/{host.name}",
             host=host.name,
@@ -80,7 +80,7 @@ class PutBack:
             done_if=done,
             rerunnable=True,
         )
-        values = {"archive": host.archive, "folder": host.files}
+        values = {"archive": host.archive_path, "folder": host.unpack_dir}
         title = "unpack them in the run's directory"
         yield script_step(StepName.STAGE_UNPACK, host, title, values, done_if=done, rerunnable=True)
 
@@ -91,7 +91,7 @@ class PutBack:
             host,
             f"write {pluralize(len(change.paths), 'path')}; existing files are renamed with the run's id",
             {
-                "from": host.files,
+                "from": host.unpack_dir,
                 "units": " ".join(change.units),
                 "relabel": "" if change.has_labels else "yes",
                 "paths": change.paths,
@@ -102,12 +102,12 @@ class PutBack:
         )
 
     def _in_place_query(self, host: BareHost) -> Script:
-        values: Values = {"from": host.files, "paths": self.changes[host.name].paths}
-        return look("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
+        values: ScriptValues = {"from": host.unpack_dir, "paths": self.changes[host.name].paths}
+        return query_script("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
 
 
 @dataclass(frozen=True, slots=True)
-class UndoPutBack:
+class PutBackUndoPlanner:
     """The planner for undoing or finishing a `put-back` run.
 
     Attributes:
@@ -122,9 +122,9 @@ class UndoPutBack:
     run: str
     laptop: str
 
-    def undo(self) -> tuple[Phase, ...]:
+    def undo_phases(self) -> tuple[Phase, ...]:
         """Return the phases that restore the old files and delete the new ones."""
-        hosts = hosts_of(self.inventory, self.run)
+        hosts = build_bare_hosts(self.inventory, self.run)
         steps = (
             script_step(
                 StepName.COMMIT_OLD_FILES,
@@ -136,7 +136,7 @@ class UndoPutBack:
             )
             for host in hosts
         )
-        barrier = all_of(hosts, self._undone_query)
+        barrier = probe_all(hosts, self._undone_query)
         title = "put the old files back"
         return (
             self._claim_phase(hosts, takes_over=True),
@@ -144,9 +144,9 @@ class UndoPutBack:
             _release_phase(hosts, self.undone, StepName.RELEASE_HOST),
         )
 
-    def finish(self) -> tuple[Phase, ...]:
+    def finish_phases(self) -> tuple[Phase, ...]:
         """Return the phases that delete the old files which the `put-back` run set aside."""
-        hosts = hosts_of(self.inventory, self.run)
+        hosts = build_bare_hosts(self.inventory, self.run)
         title, values = "delete the old files that the run has set aside", {"undone": self.undone}
         steps = [script_step(StepName.RELEASE_OLD_FILES, host, title, values, rerunnable=True) for host in hosts]
         release = [script_step(StepName.RELEASE_HOST, host, "release the host", rerunnable=True) for host in hosts]
@@ -157,18 +157,18 @@ class UndoPutBack:
         masters = sorted(_only_masters(hosts), key=lambda host: host.name)
         values = {"laptop": self.laptop, "undone": self.undone if takes_over else ""}
         steps = (script_step(StepName.CLAIM_TAKE, host, "claim the host", values, rerunnable=True) for host in masters)
-        barrier = all_of(masters, is_ours)
+        barrier = probe_all(masters, claim_query)
         title = f"take over the hosts from run {self.undone}" if takes_over else "claim the hosts"
         return Phase(name=PhaseName.CLAIM, title=title, steps=tuple(steps), order=Order.SEQUENCE, barrier=barrier)
 
     def _undone_query(self, host: BareHost) -> Script:
         values = {"state": host.state, "undone": self.undone}
-        return look("commit/is_old_files.sh", values, "every old file is back in its place")
+        return query_script("commit/is_old_files.sh", values, "every old file is back in its place")
 
 
-def hosts_of(inventory: Inventory, run: str) -> tuple[BareHost, ...]:
+def build_bare_hosts(inventory: Inventory, run: str) -> tuple[BareHost, ...]:
     """Return the hosts whose files an archive contains: the masters and the API hosts."""
-    return tuple(BareHost(host, run) for host in inventory.stopped)
+    return tuple(BareHost(host, run) for host in inventory.hosts_to_stop)
 
 
 def _only_masters(hosts: Iterable[BareHost]) -> tuple[BareHost, ...]:
@@ -176,7 +176,7 @@ def _only_masters(hosts: Iterable[BareHost]) -> tuple[BareHost, ...]:
 
 
 def _unpacked_query(host: BareHost) -> Script:
-    return look("stage/is_unpacked.sh", {"folder": host.files}, "its files are in the run's directory")
+    return query_script("stage/is_unpacked.sh", {"folder": host.unpack_dir}, "its files are in the run's directory")
 
 
 def _release_phase(
@@ -186,7 +186,10 @@ def _release_phase(
     steps = []
     for host in hosts:
         staged = BareHost(host.host, staging_run)
-        values: Values = {"undone": staging_run, "paths": (staged.archive, staged.files, f"{staged.files}.part")}
+        values: ScriptValues = {
+            "undone": staging_run,
+            "paths": (staged.archive_path, staged.unpack_dir, f"{staged.unpack_dir}.part"),
+        }
         title = "delete the copies of its files"
         steps.append(script_step(StepName.RELEASE_UNSTAGE, host, title, values, rerunnable=True))
         if host.host.role is Role.MASTER:

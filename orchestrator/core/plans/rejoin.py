@@ -15,22 +15,30 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.host_facts import owner_of
-from orchestrator.core.hosts.needs import program_values
+from orchestrator.core.hosts.host_facts import restored_data_owner
 from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.queries import client_values, peer_values
+from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.api import ApiStart
+from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import Master
-from orchestrator.core.plans.services import Services
-from orchestrator.core.plans.steps import all_of, call_step, is_set_aside, look, make_phase, one, script_step
-from orchestrator.etcd.versions import minor
+from orchestrator.core.plans.services import ServicePlanner
+from orchestrator.core.plans.steps import (
+    call_step,
+    make_phase,
+    probe_all,
+    probe_one,
+    query_script,
+    script_step,
+    set_aside_query,
+)
+from orchestrator.etcd.versions import minor_version
 
 
 @dataclass(frozen=True, slots=True)
-class Rejoin:
+class RejoinPlanner:
     """The planner for rejoining one failed member.
 
     Attributes:
@@ -43,18 +51,18 @@ class Rejoin:
     others: tuple[Master, ...]
     distro: Distro
     stop_timeout_s: int
-    brought: ToolFile | None = None
+    etcd_binary: ToolFile | None = None
 
     @property
-    def services(self) -> Services:
+    def services(self) -> ServicePlanner:
         """The planner for stopping and holding the failed master's services."""
-        return Services(self.distro, self.failed.run, self.stop_timeout_s)
+        return ServicePlanner(self.distro, self.failed.run, self.stop_timeout_s)
 
-    def before(self) -> tuple[Phase, ...]:
+    def phases_before_start(self) -> tuple[Phase, ...]:
         """Return the phases up to the point where the member has the cluster's data but its service is still held."""
         return self._stage(), self._stop(), self._down(), self._keep(), self._commit()
 
-    def start(self, barrier: Probe) -> Phase:
+    def start_phase(self, barrier: Probe) -> Phase:
         """Return the phase that starts the member's real service. ``barrier`` checks that all members agree."""
         failed = self.failed
         steps = [
@@ -66,11 +74,11 @@ class Rejoin:
                 rerunnable=True,
             )
         ]
-        if return_manifest := self.distro.admit(failed.host, failed.view, failed.run):
+        if return_manifest := self.distro.restore_etcd_manifest(failed.host, failed.facts, failed.run):
             steps.append(call_step(StepName.START_ADMIT, failed, "move etcd's manifest back", return_manifest))
-        start = self.distro.start(failed.host, failed.view)
+        start = self.distro.start_etcd(failed.host, failed.facts)
         steps.append(call_step(StepName.START_SERVICES, failed, "start the member", start))
-        steps += [self._promote_step()] if self.learns else []
+        steps += [self._promote_step()] if self.joins_as_learner else []
         return make_phase(
             PhaseName.START,
             tuple(steps),
@@ -80,9 +88,9 @@ class Rejoin:
         )
 
     @property
-    def learns(self) -> bool:
+    def joins_as_learner(self) -> bool:
         """Whether the member joins as a learner, which has no vote until it is promoted (etcd 3.4 and later)."""
-        versions = [minor(other.view.member.version) for other in self.others]
+        versions = [minor_version(other.facts.member.version) for other in self.others]
         return all(version and version >= (3, 4) for version in versions)
 
     def _promote_step(self) -> Step:
@@ -90,34 +98,34 @@ class Rejoin:
         values = {"peer_url": self.failed.etcd.peer_url, "member": peer.etcd.member_path, **client_values(peer.etcd)}
         title = "let the new member vote, once it has the others' data"
         return script_step(
-            StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.PROVEN_WAIT_S, rerunnable=True
+            StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.PROOF_WAIT_S, rerunnable=True
         )
 
-    def api(self) -> tuple[Phase, ...]:
+    def api_phases(self) -> tuple[Phase, ...]:
         """Return the phase that starts the master's API server and controllers, or nothing if it has none."""
-        api = ApiStart(self.distro, self.failed.run)
+        api = ApiStartPlanner(self.distro, self.failed.run)
         steps, barrier = tuple(api.steps(self.failed)), api.barrier((self.failed,))
         return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
 
-    def let_go(self) -> Iterable[Step]:
+    def unhold_steps(self) -> Iterable[Step]:
         """Yield the step that removes the hold's systemd drop-ins."""
-        yield from self.services.let_go(self.failed)
+        yield from self.services.unhold_steps(self.failed)
 
     # --- the phases before the start --------------------------------------------------------------------
 
     def _stage(self) -> Phase:
         """Return the phase that provides an etcd binary, which is copied from the pod's image if none is installed."""
         etcd = self.failed.etcd
-        runnable = look("stage/is_runnable.sh", self._binary_values(), "etcd can run outside its service")
-        barrier = one(self.failed, runnable)
+        runnable = query_script("stage/is_runnable.sh", self._binary_values(), "etcd can run outside its service")
+        barrier = probe_one(self.failed, runnable)
         if etcd.program:
             note = f"the etcd binary is {etcd.program}"
             return make_phase(PhaseName.STAGE, (), title="find the etcd binary", note=note, barrier=barrier)
         step = script_step(
             StepName.STAGE_ETCD,
             self.failed,
-            "check that it runs here" if self.brought else f"copy the etcd binary from the image {etcd.image}",
-            program_values(etcd, self.failed.program, is_brought=bool(self.brought)),
+            "check that it runs here" if self.etcd_binary else f"copy the etcd binary from the image {etcd.image}",
+            etcd_binary_values(etcd, self.failed.etcd_binary, is_supplied=bool(self.etcd_binary)),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
             undo="remove the copy",
@@ -125,9 +133,9 @@ class Rejoin:
         return make_phase(PhaseName.STAGE, (*self._upload_steps(), step), title="find the etcd binary", barrier=barrier)
 
     def _upload_steps(self) -> Iterable[Step]:
-        if self.brought:
-            host, file = self.failed.name, self.brought
-            push = Push(path=self.failed.program, sha256=file.sha256, size_bytes=file.size_bytes)
+        if self.etcd_binary:
+            host, file = self.failed.name, self.etcd_binary
+            push = Push(path=self.failed.etcd_binary, sha256=file.sha256, size_bytes=file.size_bytes)
             yield Step(
                 id=f"{StepName.STAGE_TOOL}/{host}", host=host, title=f"copy {file.path}", act=push, rerunnable=True
             )
@@ -135,29 +143,29 @@ class Rejoin:
     def _stop(self) -> Phase:
         steps = tuple(self.services.stop_steps(self.failed))
         title = "stop that master's API server and controllers, and keep them down; the others keep serving"
-        return make_phase(PhaseName.STOP, steps, title=title, barrier=self.services.all_quiet((self.failed,)))
+        return make_phase(PhaseName.STOP, steps, title=title, barrier=self.services.all_quiet_probe((self.failed,)))
 
     def _down(self) -> Phase:
         steps = tuple(self.services.down_steps(self.failed))
         title = "stop that master's etcd, and prove that nothing of its control plane is alive"
         # The other members are running, and the membership changes next. So this barrier must already see it stay down.
-        return make_phase(PhaseName.DOWN, steps, title=title, barrier=self.services.still_down((self.failed,)))
+        return make_phase(PhaseName.DOWN, steps, title=title, barrier=self.services.still_down_probe((self.failed,)))
 
     def _keep(self) -> Phase:
         failed = self.failed
         step = script_step(
             StepName.KEEP_ASIDE,
             failed,
-            f"move the failed member's data to {failed.kept_words}",
+            f"move the failed member's data to {failed.kept_description}",
             {
                 "member": failed.etcd.member_path,
-                "kept": failed.kept,
+                "kept": failed.kept_path,
                 "wal": failed.etcd.wal_dir,
-                "kept_wal": failed.kept_wal,
+                "kept_wal": failed.kept_wal_path,
             },
             rerunnable=True,
         )
-        barrier = one(failed, is_set_aside(failed))
+        barrier = probe_one(failed, set_aside_query(failed))
         return make_phase(PhaseName.KEEP, (step,), requires=self._held_probe, barrier=barrier)
 
     def _commit(self) -> Phase:
@@ -171,7 +179,7 @@ class Rejoin:
                 "peer_url": failed.etcd.peer_url,
                 "peer_urls": failed.etcd.peer_urls,
                 "member": peer.etcd.member_path,
-                "learner": "yes" if self.learns else "",
+                "learner": "yes" if self.joins_as_learner else "",
                 **client_values(peer.etcd),
             },
             done_if=self._marker_probe(peer, "members"),
@@ -198,8 +206,8 @@ class Rejoin:
     def _binary_values(self) -> dict[str, str]:
         failed = self.failed
         return {
-            "program": failed.program,
-            "owner": owner_of(failed.view, (other.view for other in self.others)),
+            "program": failed.etcd_binary,
+            "owner": restored_data_owner(failed.facts, (other.facts for other in self.others)),
             "runs_as": failed.etcd.owner,
             "peer_key": failed.etcd.peer_tls.key,
         }
@@ -207,14 +215,14 @@ class Rejoin:
     def _join_values(self) -> dict[str, str | tuple[str, ...]]:
         failed = self.failed
         etcd = failed.etcd
-        newest = max(other.view.member.revision for other in self.others)
-        others = (f"{other.etcd.peer_url}={peer_address(other.host, other.view)}" for other in self.others)
+        newest = max(other.facts.member.revision for other in self.others)
+        others = (f"{other.etcd.peer_url}={peer_address(other.host, other.facts)}" for other in self.others)
         return {
             **peer_values(etcd),
             **self._binary_values(),
             "member": etcd.member_path,
             "wal": etcd.wal_dir,
-            "staged_wal": failed.staged_wal,
+            "staged_wal": failed.staged_wal_path,
             "name": etcd.member,
             "revision": str(newest),
             "others": " ".join(others),
@@ -224,9 +232,9 @@ class Rejoin:
 
     @property
     def _held_probe(self) -> Probe:
-        return one(self.failed, self.services.held(self.failed))
+        return probe_one(self.failed, self.services.held_query(self.failed))
 
     @staticmethod
     def _marker_probe(master: Master, name: str) -> Probe:
         """Return the probe that checks for a file which an action writes to the run's directory when it finishes."""
-        return all_of((master,), lambda host: Exec(argv=("test", "-e", f"{host.folder}/{name}")))
+        return probe_all((master,), lambda host: Exec(argv=("test", "-e", f"{host.run_dir}/{name}")))

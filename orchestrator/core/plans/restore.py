@@ -6,67 +6,73 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
-from orchestrator.core.backups.locations import OnHost
+from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.hostsfile import missing_names, peer_names, removable
+from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, missing_names, peer_names
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Judge, Phase, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.aided import Aided
-from orchestrator.core.plans.api import ApiStart
-from orchestrator.core.plans.late import mark_by_quorum
-from orchestrator.core.plans.manual import Manual
-from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
+from orchestrator.core.plans.aided import AidedStrategy
+from orchestrator.core.plans.api import ApiStartPlanner
+from orchestrator.core.plans.late import mark_quorum_phases
+from orchestrator.core.plans.manual import ManualStrategy
+from orchestrator.core.plans.master import ApiHost, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.resolve import resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
-from orchestrator.core.plans.services import Services, quorum_is_lost, release_order, start_member, start_order
+from orchestrator.core.plans.services import (
+    ServicePlanner,
+    quorum_is_lost,
+    release_order,
+    start_member_steps,
+    start_order,
+)
 from orchestrator.core.plans.steps import (
-    all_of,
     call_step,
     claim_phase,
-    folder_of,
-    is_set_aside,
-    joined,
-    look,
     make_phase,
+    merge_probes,
+    probe_all,
+    query_script,
     release_step,
     script_step,
+    set_aside_query,
+    step_dir,
 )
 from orchestrator.core.plans.strategy import Strategy
-from orchestrator.core.plans.volumes import Occasion, volumes_phase
+from orchestrator.core.plans.volumes import HookContext, volumes_phase
 from orchestrator.core.plans.workers import workers_phase
 from orchestrator.core.transfer.chains import LAPTOP
-from orchestrator.core.transfer.relay import Relay, relay_note
+from orchestrator.core.transfer.relay import Relay, describe_relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
-def strategy_of(
+def make_strategy(
     name: StrategyName,
     snapshot: SnapshotFacts,
     masters: Sequence[Master],
     distro: Distro,
     run: str,
     tool: ToolFile | None = None,
-    origin: OnHost | None = None,
+    origin: HostLocation | None = None,
     bump: Bump | None = None,
 ) -> Strategy:
     """Create the named strategy for a restore of these masters."""
     if name == "manual":
-        return Manual(snapshot, masters, run, tool, origin, bump)
-    return Aided(snapshot, distro, origin)
+        return ManualStrategy(snapshot, masters, run, tool, origin, bump)
+    return AidedStrategy(snapshot, distro, origin)
 
 
-def origin_note(origin: OnHost) -> str:
+def origin_note(origin: HostLocation) -> str:
     """Return the note which explains that the snapshot is already on a master and need not be uploaded."""
     return f"the snapshot is on {origin.host}, which copies it locally; the laptop read it once to make this plan"
 
 
 @dataclass(frozen=True, slots=True)
-class Restore:
+class RestorePlanner:
     """The planner for a restore.
 
     Attributes:
@@ -76,7 +82,7 @@ class Restore:
     """
 
     inventory: Inventory
-    views: Mapping[str, HostFacts]
+    facts_by_host: Mapping[str, HostFacts]
     distro: Distro
     strategy: Strategy
     run: str
@@ -88,22 +94,22 @@ class Restore:
 
         The resolve phase comes before the stage phase if staging needs the peers' names.
         """
-        resolve = resolve_phase(self.masters, self.views)
-        preparation = (resolve, self._stage()) if self.strategy.resolves_first else (self._stage(), resolve)
+        resolve = resolve_phase(self.masters, self.facts_by_host)
+        preparation = (resolve, self._stage()) if self.strategy.needs_peer_names else (self._stage(), resolve)
         phases = (
             claim_phase(self.masters, self.laptop),
             safeguard_phase(self.masters, self.distro),
             *preparation,
-            *self.from_stop(),
+            *self.phases_from_stop(),
         )
         expected = self.strategy.expected
         if not expected.cluster_id:  # the vendor's agent may keep the old cluster id, so no master may be late
             return phases
-        return mark_by_quorum(
-            phases, self.inventory, self.masters, bumps=expected.revision > self.strategy.snapshot.revision
+        return mark_quorum_phases(
+            phases, self.inventory, self.masters, has_bump=expected.revision > self.strategy.snapshot.revision
         )
 
-    def from_stop(self) -> tuple[Phase, ...]:
+    def phases_from_stop(self) -> tuple[Phase, ...]:
         """Return the phases from the stop phase on. The undo plans reuse them."""
         return (
             self._stop(),
@@ -113,19 +119,19 @@ class Restore:
             self._volumes(),
             self._start(),
             self._api(),
-            workers_phase(self.inventory, self.views, self.distro, self.run, self.strategy),
+            workers_phase(self.inventory, self.facts_by_host, self.distro, self.run, self.strategy),
             self._release(),
         )
 
     @property
     def masters(self) -> tuple[Master, ...]:
         """All masters that are restored."""
-        return masters_of(self.inventory, self.views, self.run)
+        return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
     def api_hosts(self) -> tuple[ApiHost, ...]:
         """The hosts that run an API server but no etcd member."""
-        return api_hosts_of(self.inventory, self.views)
+        return build_api_hosts(self.inventory, self.facts_by_host)
 
     @property
     def machines(self) -> tuple[Master | ApiHost, ...]:
@@ -133,18 +139,18 @@ class Restore:
         return (*self.masters, *self.api_hosts)
 
     @property
-    def services(self) -> Services:
+    def services(self) -> ServicePlanner:
         """The planner for stopping and holding the hosts' services."""
-        is_lost = quorum_is_lost(self.inventory, self.views)
-        return Services(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
+        is_lost = quorum_is_lost(self.inventory, self.facts_by_host)
+        return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
     def _stage(self) -> Phase:
-        steps = tuple(step for master in self.masters for step in self.strategy.stage(master))
+        steps = tuple(step for master in self.masters for step in self.strategy.stage_steps(master))
         return make_phase(
             PhaseName.STAGE,
             steps,
             title=self._title(PhaseName.STAGE),
-            barrier=all_of(self.masters, self.strategy.staged),
+            barrier=probe_all(self.masters, self.strategy.staged_query),
             note=self._transfer_note(),
         )
 
@@ -154,7 +160,7 @@ class Restore:
         notes = [origin_note(origin)] if origin else []
         if self.relay:
             names = [master.name for master in self.masters]
-            notes.append(relay_note(self.relay, names, origin.host if origin else LAPTOP))
+            notes.append(describe_relay(self.relay, names, origin.host if origin else LAPTOP))
         return "; ".join(note for note in notes if note)
 
     def _title(self, name: PhaseName) -> str:
@@ -162,33 +168,35 @@ class Restore:
 
     def _stop(self) -> Phase:
         steps = tuple(step for machine in self.machines for step in self.services.stop_steps(machine))
-        return make_phase(PhaseName.STOP, steps, barrier=self.services.all_quiet(self.machines))
+        return make_phase(PhaseName.STOP, steps, barrier=self.services.all_quiet_probe(self.machines))
 
     def _down(self) -> Phase:
         together = len(self.masters) > 1
         steps = [step for machine in self.machines for step in self.services.down_steps(machine, together=together)]
-        return make_phase(PhaseName.DOWN, tuple(steps), barrier=self.services.all_down(self.machines))
+        return make_phase(PhaseName.DOWN, tuple(steps), barrier=self.services.all_down_probe(self.machines))
 
     def _keep(self) -> Phase:
         return make_phase(
             PhaseName.KEEP,
-            tuple(self.strategy.keep(master) for master in self.masters),
-            requires=all_of(self.machines, self.services.held),
-            barrier=all_of(self.masters, is_set_aside),
+            tuple(self.strategy.keep_step(master) for master in self.masters),
+            requires=probe_all(self.machines, self.services.held_query),
+            barrier=probe_all(self.masters, set_aside_query),
         )
 
     def _commit(self) -> Phase:
         return make_phase(
             PhaseName.COMMIT,
             title=self._title(PhaseName.COMMIT),
-            steps=tuple(step for master in self.masters for step in self.strategy.commit(master)),
-            requires=all_of(self.machines, self.services.held),
-            barrier=self.services.still_down(self.machines, all_of(self.masters, self.strategy.in_place)),
+            steps=tuple(step for master in self.masters for step in self.strategy.commit_steps(master)),
+            requires=probe_all(self.machines, self.services.held_query),
+            barrier=self.services.still_down_probe(
+                self.machines, probe_all(self.masters, self.strategy.in_place_query)
+            ),
         )
 
     def _volumes(self) -> Phase:
-        context = Occasion("restore", self.run, self.inventory.cluster, self.strategy.snapshot)
-        held = all_of(self.machines, self.services.held)
+        context = HookContext("restore", self.run, self.inventory.cluster, self.strategy.snapshot)
+        held = probe_all(self.machines, self.services.held_query)
         return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)
 
     def _start(self) -> Phase:
@@ -199,7 +207,7 @@ class Restore:
                 for master in self.masters
             ),
             judge=Judge.AGREE,
-            wait_s=timeouts.PROVEN_WAIT_S,
+            wait_s=timeouts.PROOF_WAIT_S,
             expect=self._expected_values,
         )
         return make_phase(PhaseName.START, tuple(steps), order=start_order(self.masters), barrier=barrier)
@@ -209,8 +217,9 @@ class Restore:
             StepName.START_LIFT,
             master,
             "lift the hold",
-            requires=joined(
-                all_of(self.masters, self.strategy.committed), all_of(self.machines, self._still_quiet_query)
+            requires=merge_probes(
+                probe_all(self.masters, self.strategy.committed_query),
+                probe_all(self.machines, self._still_quiet_query),
             ),
             rerunnable=True,
         )
@@ -222,20 +231,24 @@ class Restore:
             done_if=Probe(
                 looks=(Query(host=master.name, call=self._proof_query(master, client_url="")),),
                 judge=Judge.MEMBER,
-                wait_s=timeouts.PROVEN_WAIT_S,
+                wait_s=timeouts.PROOF_WAIT_S,
                 expect=self._expected_values,
             ),
             rerunnable=True,
         )
-        yield from start_member(start, master, self.distro.admit(master.host, master.view, self.run))
-        yield from self.strategy.proven(master)
+        yield from start_member_steps(
+            start, master, self.distro.restore_etcd_manifest(master.host, master.facts, self.run)
+        )
+        yield from self.strategy.steps_after_proof(master)
 
     def _still_quiet_query(self, machine: Master | ApiHost) -> Script:
         """Return the query that checks that no old API server is running, which would connect to the restored etcd."""
-        return self.services.quiet(machine, lifts=ApiStart(self.distro, self.run).lifts(machine))
+        return self.services.quiet_query(
+            machine, start_step_dir=ApiStartPlanner(self.distro, self.run).start_step_dir(machine)
+        )
 
     def _start_action(self, master: Master) -> Script:
-        etcd, start = master.etcd, self.distro.start(master.host, master.view)
+        etcd, start = master.etcd, self.distro.start_etcd(master.host, master.facts)
         values = {"revision": str(self.strategy.expected.revision), "command": start.argv, **peer_values(etcd)}
         return Script(file="start/services.sh", values=values, timeout_s=start.timeout_s, leaves_daemon=True)
 
@@ -246,25 +259,27 @@ class Restore:
     def _proof_query(self, master: Master, client_url: str) -> Script:
         etcd = master.etcd
         values = peer_values(etcd) | client_values(etcd)
-        is_pod = self.distro.admit(master.host, master.view, self.run) is not None
+        is_pod = self.distro.restore_etcd_manifest(master.host, master.facts, self.run) is not None
         member_values = {
             "state": master.state,
             "run": self.run,
             "data": etcd.data,
             "member": etcd.member_path,
             "revision": str(self.strategy.expected.revision),
-            "starts": folder_of(master, self.run, StepName.START_ADMIT if is_pod else StepName.START_SERVICES),
+            "starts": step_dir(master, self.run, StepName.START_ADMIT if is_pod else StepName.START_SERVICES),
             "client_url": client_url,
         }
-        return look("start/is_restored.sh", values | member_values | ({"wal": etcd.wal_dir} if etcd.wal_dir else {}))
+        return query_script(
+            "start/is_restored.sh", values | member_values | ({"wal": etcd.wal_dir} if etcd.wal_dir else {})
+        )
 
     def _api(self) -> Phase:
-        api = ApiStart(self.distro, self.run)
+        api = ApiStartPlanner(self.distro, self.run)
         steps = [step for master in self.masters for step in (*self._steps_before_api(master), *api.steps(master))]
         steps += [step for host in self.api_hosts for step in api.steps(host)]
         started = any(step.name == StepName.API_START for step in steps)
         note = "" if started else "the agent starts them with etcd; this phase only waits"
-        if not any(machine.view.api.is_installed for machine in self.machines):
+        if not any(machine.facts.api.is_installed for machine in self.machines):
             note = "no API server found: start the API servers yourself, now that etcd is restored"
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 
@@ -279,12 +294,12 @@ class Restore:
             yield script_step(StepName.API_CLEAR_ALARMS, master, title, values, rerunnable=True)
 
     def _release(self) -> Phase:
-        names = peer_names({master.name: master.host for master in self.masters}, self.views)
-        steps = [step for host in self.api_hosts for step in self.services.let_go(host)]
+        names = peer_names({master.name: master.host for master in self.masters}, self.facts_by_host)
+        steps = [step for host in self.api_hosts for step in self.services.unhold_steps(host)]
         hosts_keeping_entries: list[str] = []
         for master in self.masters:
-            missing = missing_names(master.view, names)
-            if missing and removable(master.view, missing):
+            missing = missing_names(master.facts, names)
+            if missing and can_remove_hosts_block(master.facts, missing):
                 steps.append(
                     script_step(
                         StepName.RELEASE_HOSTS,
@@ -296,7 +311,7 @@ class Restore:
                 )
             elif missing:
                 hosts_keeping_entries.append(master.name)
-            steps += self.services.let_go(master)
+            steps += self.services.unhold_steps(master)
             steps.append(release_step(master))
         note = ""
         if hosts_keeping_entries:

@@ -9,7 +9,7 @@ from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Order, Phase, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
-from orchestrator.core.plans.steps import all_of, make_phase
+from orchestrator.core.plans.steps import make_phase, probe_all
 
 
 def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
@@ -17,18 +17,18 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
 
     Only members with a quorum are considered. If no snapshot can be taken, the phase has a note instead of steps.
     """
-    live = [master for master in masters if master.view.member.has_quorum]
+    live = [master for master in masters if master.facts.member.has_quorum]
     if not live:
         return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: the cluster has no quorum")
-    if any(master.view.member.live and master.view.member.live.wants_user for master in live):
+    if any(master.facts.member.live and master.facts.member.live.requires_user for master in live):
         return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: etcd requires an authenticated user")
-    best = max(live, key=lambda master: master.view.member.revision)
+    best = max(live, key=lambda master: master.facts.member.revision)
     others = [master for master in masters if master.name != best.name]
     take = Step(
         id=f"{StepName.SAFEGUARD_TAKE}/{best.name}",
         host=best.name,
         title="take a safety snapshot",
-        act=distro.take_snapshot(best.host, best.view),
+        act=distro.take_snapshot(best.host, best.facts),
         rerunnable=True,
     )
     copies = tuple(
@@ -36,14 +36,14 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
             id=f"{StepName.SAFEGUARD_COPY}/{other.name}",
             host=other.name,
             title=f"copy the safety snapshot from {best.name}",
-            act=Push(source_host=best.name, source_path=f"{best.folder}/safety.db", path=f"{other.folder}/safety.db"),
+            act=Push(source_host=best.name, source_path=f"{best.run_dir}/safety.db", path=f"{other.run_dir}/safety.db"),
             rerunnable=True,
         )
         for other in others[:1]
     )
-    barrier = all_of((best, *others[:1]), _has_copy_query)
+    barrier = probe_all((best, *others[:1]), _has_copy_query)
     return make_phase(PhaseName.SAFEGUARD, (take, *copies), order=Order.SEQUENCE, barrier=barrier)
 
 
 def _has_copy_query(master: Master) -> Exec:
-    return Exec(argv=("test", "-s", f"{master.folder}/safety.db"), question="the safety snapshot is there")
+    return Exec(argv=("test", "-s", f"{master.run_dir}/safety.db"), question="the safety snapshot is there")

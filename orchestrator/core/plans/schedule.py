@@ -7,17 +7,17 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.backups.schedules import paths_of
+from orchestrator.core.backups.schedules import schedule_file_paths
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import Master, masters_of
-from orchestrator.core.plans.steps import claim_phase, look, one, release_step, script_step
+from orchestrator.core.plans.master import Master, build_masters
+from orchestrator.core.plans.steps import claim_phase, probe_one, query_script, release_step, script_step
 
 
 @dataclass(frozen=True, slots=True)
-class Scheduling:
+class SchedulePlanner:
     """The planner for changing the backup schedule.
 
     ``files_by_host`` maps each host that must change to the content of its files, by path. An empty mapping removes the
@@ -25,15 +25,15 @@ class Scheduling:
     """
 
     inventory: Inventory
-    views: Mapping[str, HostFacts]
-    wanted: Mapping[str, Mapping[str, str]]
+    facts_by_host: Mapping[str, HostFacts]
+    files_by_host: Mapping[str, Mapping[str, str]]
     run: str
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
         """Return the phases that claim the masters, write or delete the timers, and release the masters."""
-        masters = masters_of(self.inventory, self.views, self.run)
-        steps = tuple(self._step(master) for master in masters if master.name in self.wanted)
+        masters = build_masters(self.inventory, self.facts_by_host, self.run)
+        steps = tuple(self._step(master) for master in masters if master.name in self.files_by_host)
         release = tuple(release_step(master) for master in masters)
         return (
             claim_phase(masters, self.laptop),
@@ -42,22 +42,27 @@ class Scheduling:
         )
 
     def _step(self, master: Master) -> Step:
-        texts, paths = self.wanted[master.name], tuple(paths_of(master.host, self.inventory.cluster).values())
+        texts, paths = (
+            self.files_by_host[master.name],
+            tuple(schedule_file_paths(master.host, self.inventory.cluster).values()),
+        )
         names = ", ".join(posixpath.basename(path) for path in texts or paths if path.endswith(".timer"))
         if texts:
             name, title = StepName.COMMIT_SET_TIMER, f"write {names}, with services and scripts"
             files = tuple(part for path in paths for part in (path, texts.get(path, "")))
             sums = tuple(part for path in paths for part in (path, _sha256(texts.get(path, ""))))
-            done = look("commit/is_timer_set.sh", {"files": sums}, "the timers run, and their files are as planned")
+            done = query_script(
+                "commit/is_timer_set.sh", {"files": sums}, "the timers run, and their files are as planned"
+            )
         else:
             name, title, files = StepName.COMMIT_END_TIMER, f"stop {names}, and delete their files; backups stay", paths
-            done = look("commit/is_timer_gone.sh", {"files": files}, "their files are deleted")
+            done = query_script("commit/is_timer_gone.sh", {"files": files}, "their files are deleted")
         return script_step(
             name,
             master,
             title,
             {"files": files},
-            done_if=one(master, done),
+            done_if=probe_one(master, done),
             rerunnable=True,
             undo="orchestrator backup schedule --remove",
         )

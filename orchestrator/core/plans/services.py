@@ -12,26 +12,38 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import api_addresses, peer_address, port_of
+from orchestrator.core.hosts.network import api_addresses, peer_address, url_port
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.sockets import socket_pattern
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Probe, Step
-from orchestrator.core.model.step_name import PhaseName, StepName, part_of
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import ApiHost, Master
-from orchestrator.core.plans.steps import all_of, call_step, joined, look, one, plain, script_step
-from orchestrator.core.runs.late import marker_of
+from orchestrator.core.plans.steps import (
+    call_step,
+    merge_probes,
+    probe_all,
+    probe_one,
+    query_script,
+    script_step,
+    short_unit_name,
+)
+from orchestrator.core.runs.late import late_marker
 
 
-def units_of(distro: Distro, host: Host) -> tuple[str, ...]:
+def managed_units(distro: Distro, host: Host) -> tuple[str, ...]:
     """Return all systemd units that a run stops and holds on the host."""
-    return tuple(unit for group in (*distro.stop_units(host), *distro.down_units(host)) for unit in group)
+    return tuple(
+        unit
+        for group in (*distro.units_stopped_before_etcd(host), *distro.units_stopped_with_etcd(host))
+        for unit in group
+    )
 
 
 @dataclass(frozen=True, slots=True)
-class Services:
+class ServicePlanner:
     """The planner for stopping and holding the services on a run's hosts.
 
     Attributes:
@@ -53,14 +65,14 @@ class Services:
             StepName.STOP_HOLD,
             machine,
             "keep the services down, even after a reboot",
-            {"folder": machine.host.paths.units, "units": self.present(machine)},
+            {"folder": machine.host.paths.units, "units": self.installed_units(machine)},
             rerunnable=True,
             undo="lift the hold",
         )
-        if action := self.distro.withdraw_api(machine.host, machine.view, self.run):
+        if action := self.distro.remove_api_manifests(machine.host, machine.facts, self.run):
             title = "move the manifests of API server and controllers away, so that kubelet stops them"
             yield self._move_manifests_step(StepName.STOP_PODS, machine, title, action)
-        yield from self._unit_steps(StepName.STOP_UNIT, machine, self.distro.stop_units(machine.host))
+        yield from self._unit_steps(StepName.STOP_UNIT, machine, self.distro.units_stopped_before_etcd(machine.host))
         seconds = 0 if self.quorum_is_lost else self.stop_timeout_s
         signals = (
             f"SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s" if seconds else "at once, by SIGKILL"
@@ -69,25 +81,25 @@ class Services:
             StepName.STOP_PROCESSES,
             machine,
             f"stop API server and controllers: {signals}",
-            {"port": str(machine.view.api.port) if machine.view.api.is_installed else ""},
+            {"port": str(machine.facts.api.port) if machine.facts.api.is_installed else ""},
             seconds,
-            self.distro.ender(machine.host),
-            done_if=one(machine, self.quiet(machine)),
+            self.distro.pod_supervisor_unit(machine.host),
+            done_if=probe_one(machine, self.quiet_query(machine)),
         )
 
-    def quiet(self, machine: Master | ApiHost, lifts: str = "") -> Script:
+    def quiet_query(self, machine: Master | ApiHost, start_step_dir: str = "") -> Script:
         """Return the query that checks that no API server, controller-manager or scheduler is running on the host.
 
         The query also passes once the step whose marker directory is ``start_step_dir`` has started, because that step
         allows these processes to run again.
         """
-        values = {"sockets": self._socket_pattern(machine), "lifts": lifts}
+        values = {"sockets": self._socket_pattern(machine), "lifts": start_step_dir}
         question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
-        return look("stop/is_quiet.sh", values, question)
+        return query_script("stop/is_quiet.sh", values, question)
 
-    def all_quiet(self, machines: Iterable[Master | ApiHost]) -> Probe:
+    def all_quiet_probe(self, machines: Iterable[Master | ApiHost]) -> Probe:
         """Return the probe that waits until the API servers and controllers have exited on all hosts."""
-        return all_of(machines, self.quiet, wait_s=timeouts.STOPPED_WAIT_S)
+        return probe_all(machines, self.quiet_query, wait_s=timeouts.STOPPED_WAIT_S)
 
     # --- the down phase: etcd and the remaining units ---------------------------------------------------
 
@@ -96,13 +108,13 @@ class Services:
 
         ``together`` means that the other members are stopped at the same time.
         """
-        unit_steps = self._unit_steps(StepName.DOWN_UNIT, machine, self.distro.down_units(machine.host))
+        unit_steps = self._unit_steps(StepName.DOWN_UNIT, machine, self.distro.units_stopped_with_etcd(machine.host))
         if not isinstance(machine, Master):
             yield from unit_steps
             return
         if together and not self.quorum_is_lost:
-            yield leader_waits(machine)
-        move_manifest = self.distro.withdraw_etcd(machine.host, machine.view, self.run)
+            yield leader_wait_step(machine)
+        move_manifest = self.distro.remove_etcd_manifest(machine.host, machine.facts, self.run)
         if move_manifest:
             title = "move etcd's manifest away, so that kubelet stops it"
             yield self._move_manifests_step(StepName.DOWN_PODS, machine, title, move_manifest)
@@ -115,9 +127,9 @@ class Services:
 
     def _kill_etcd_step(self, master: Master) -> Step:
         """Return the step that kills etcd if kubelet, the container runtime or systemd has not stopped it."""
-        groups = self.distro.down_units(master.host)
-        is_withdrawn = self.distro.withdraw_etcd(master.host, master.view, self.run) is not None
-        stopping_unit = groups[0][-1] if groups and not is_withdrawn else self.distro.ender(master.host)
+        groups = self.distro.units_stopped_with_etcd(master.host)
+        is_withdrawn = self.distro.remove_etcd_manifest(master.host, master.facts, self.run) is not None
+        stopping_unit = groups[0][-1] if groups and not is_withdrawn else self.distro.pod_supervisor_unit(master.host)
         grace_s = timeouts.IDLE_MEMBER_GRACE_S if self.quorum_is_lost else timeouts.MEMBER_GRACE_S
         title = f"make sure that etcd exits: SIGTERM again after {grace_s} s, SIGKILL after {2 * grace_s} s"
         values = {"member": master.etcd.member_path, **self._supervised_data(master)}
@@ -130,28 +142,28 @@ class Services:
         """
         return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 
-    def is_down(self, machine: Master | ApiHost) -> Script:
+    def down_query(self, machine: Master | ApiHost) -> Script:
         """Return the query that checks that the control plane is down, and that nothing uses etcd's data or ports."""
         etcd = machine.etcd if isinstance(machine, Master) else None
         member = etcd.member_path if etcd else ""
-        values: Values = {
+        values: ScriptValues = {
             "member": member,
             "sockets": self._socket_pattern(machine, etcd),
-            "units": self.present(machine),
+            "units": self.installed_units(machine),
         }
         question = "nothing of the control plane is alive, and nothing uses etcd's data"
-        return look("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
+        return query_script("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
 
-    def all_down(self, machines: Iterable[Master | ApiHost]) -> Probe:
+    def all_down_probe(self, machines: Iterable[Master | ApiHost]) -> Probe:
         """Return the probe that waits until the control plane is down on all hosts."""
-        return all_of(machines, self.is_down, wait_s=timeouts.STOPPED_WAIT_S)
+        return probe_all(machines, self.down_query, wait_s=timeouts.STOPPED_WAIT_S)
 
-    def still_down(self, machines: Iterable[Master | ApiHost], *others: Probe) -> Probe:
+    def still_down_probe(self, machines: Iterable[Master | ApiHost], *others: Probe) -> Probe:
         """Return the probe that checks that all hosts have stayed down for a while since the barrier of the down phase.
 
         The queries of ``others`` are included in the probe.
         """
-        probe = joined(*others, all_of(machines, self.is_down))
+        probe = merge_probes(*others, probe_all(machines, self.down_query))
         dwell = {} if self.quorum_is_lost else {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
         return probe.model_copy(update={"wait_s": timeouts.STOPPED_WAIT_S, **dwell})
 
@@ -166,7 +178,7 @@ class Services:
         name: StepName,
         machine: Master | ApiHost,
         title: str,
-        values: Values,
+        values: ScriptValues,
         seconds: int,
         stopping_unit: str,
         **probes: Probe,
@@ -176,7 +188,7 @@ class Services:
             machine,
             title,
             {**values, "seconds": str(seconds), "ender": stopping_unit},
-            timeout_s=2 * seconds + timeouts.MARK_S,
+            timeout_s=2 * seconds + timeouts.SMALL_WRITE_S,
             rerunnable=True,
             undo="start them again",
             **probes,
@@ -185,55 +197,57 @@ class Services:
     def _unit_steps(
         self, name: StepName, machine: Master | ApiHost, groups: Iterable[tuple[str, ...]]
     ) -> Iterable[Step]:
-        present = self.present(machine)
+        present = self.installed_units(machine)
         # systemd would wait 90 s for a hanging process. Do not block if the next step kills that process sooner.
-        kill_follows = name is StepName.STOP_UNIT and not self.distro.ender(machine.host)
+        kill_follows = name is StepName.STOP_UNIT and not self.distro.pod_supervisor_unit(machine.host)
         stop = ("systemctl", "stop", "--no-block") if kill_follows else ("systemctl", "stop")
         for group in groups:
             if units := tuple(unit for unit in group if unit in present):
                 yield Step(
-                    id=f"{part_of(name, plain(units[-1]))}/{machine.name}",
+                    id=f"{step_name_with_part(name, short_unit_name(units[-1]))}/{machine.name}",
                     host=machine.name,
                     title=f"stop {' and '.join(units)}",
                     act=Exec(argv=(*stop, *units), timeout_s=timeouts.STOP_UNIT_S),
-                    done_if=one(machine, look("stop/is_inactive.sh", {"units": units}, "none of the units runs")),
+                    done_if=probe_one(
+                        machine, query_script("stop/is_inactive.sh", {"units": units}, "none of the units runs")
+                    ),
                     rerunnable=True,
                     undo="start them again",
                 )
 
-    def present(self, machine: Master | ApiHost) -> tuple[str, ...]:
+    def installed_units(self, machine: Master | ApiHost) -> tuple[str, ...]:
         """Return the units to stop and hold that are installed on the host."""
-        states = machine.view.machine.units
+        states = machine.facts.machine.units
         return tuple(
-            unit for unit in units_of(self.distro, machine.host) if states.get(unit, "not-found") != "not-found"
+            unit for unit in managed_units(self.distro, machine.host) if states.get(unit, "not-found") != "not-found"
         )
 
     def _socket_pattern(self, machine: Master | ApiHost, etcd: EtcdConfig | None = None) -> str:
         """Return the pattern that matches the sockets of the API server, the controllers and, if given, etcd."""
-        host, facts = machine.host, machine.view
+        host, facts = machine.host, machine.facts
         own_addresses = frozenset(("127.0.0.1", peer_address(host, facts)))
         patterns = [socket_pattern(own_addresses, self.distro.controller_ports)]
         if facts.api.is_installed:
             patterns.append(socket_pattern(frozenset(api_addresses(host, facts)), (facts.api.port,)))
         if etcd:
             patterns.append(
-                socket_pattern(own_addresses | {etcd.address}, (port_of(etcd.peer_url), port_of(etcd.client_url)))
+                socket_pattern(own_addresses | {etcd.address}, (url_port(etcd.peer_url), url_port(etcd.client_url)))
             )
         return "|".join(filter(None, patterns))
 
-    def held(self, machine: Master | ApiHost) -> Script:
+    def held_query(self, machine: Master | ApiHost) -> Script:
         """Return the query that checks that the hold is in place for every unit."""
-        values: Values = {
+        values: ScriptValues = {
             "state": machine.state,
             "run": self.run,
             "folder": machine.host.paths.units,
-            "units": self.present(machine),
+            "units": self.installed_units(machine),
         }
-        return look("stop/is_held.sh", values, "every unit is held down")
+        return query_script("stop/is_held.sh", values, "every unit is held down")
 
-    def let_go(self, machine: Master | ApiHost) -> Iterable[Step]:
+    def unhold_steps(self, machine: Master | ApiHost) -> Iterable[Step]:
         """Yield the step that removes the hold's systemd drop-ins."""
-        values: Values = {"folder": machine.host.paths.units, "units": self.present(machine)}
+        values: ScriptValues = {"folder": machine.host.paths.units, "units": self.installed_units(machine)}
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
 
 
@@ -256,7 +270,7 @@ def start_order(masters: Iterable[Master]) -> Order:
     return Order.STAGGERED if any(master.etcd.checks_peers for master in masters) else Order.PARALLEL
 
 
-def start_member(start: Step, master: Master, return_manifest: Script | None) -> Iterable[Step]:
+def start_member_steps(start: Step, master: Master, return_manifest: Script | None) -> Iterable[Step]:
     """Yield the steps that start one member, and mark the one that waits for its turn in a staggered start.
 
     ``return_manifest`` moves etcd's manifest back, and is None unless etcd is a static pod. For a static pod, kubelet
@@ -272,7 +286,7 @@ def start_member(start: Step, master: Master, return_manifest: Script | None) ->
     yield step.model_copy(update={"done_if": start.done_if, "in_turn": True})
 
 
-def leader_waits(master: Master) -> Step:
+def leader_wait_step(master: Master) -> Step:
     """Return the step in which the leader waits until the other members have stopped.
 
     A leader that is stopped together with the others would wait in vain to hand over its leadership.
@@ -280,10 +294,10 @@ def leader_waits(master: Master) -> Step:
     etcd = master.etcd
     steps_down_s = 2 * etcd.election_ms // 1000
     values = {
-        "port": str(port_of(etcd.peer_url)),
-        "seconds": str(timeouts.LAST_S + steps_down_s),
-        "late": marker_of(""),
-        "late_seconds": str(timeouts.LAST_WITH_LATE_S + steps_down_s),
+        "port": str(url_port(etcd.peer_url)),
+        "seconds": str(timeouts.LEADER_WAIT_S + steps_down_s),
+        "late": late_marker(""),
+        "late_seconds": str(timeouts.LEADER_WAIT_WITH_LATE_S + steps_down_s),
         **client_values(etcd),
     }
     title = "if this member is the leader, let the others stop first"

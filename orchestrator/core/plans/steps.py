@@ -6,20 +6,20 @@ from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from orchestrator.core import timeouts
-from orchestrator.core.backups.locations import OnHost
+from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.model.call import Call, Exec, Script
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Query, Step
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import ApiHost, Claimant, Master, Named
+from orchestrator.core.plans.master import ApiHost, ClaimableHost, Master, NamedHost
 from orchestrator.core.runs.phases import PHASES
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-Target = TypeVar("Target", bound=Named)
+Target = TypeVar("Target", bound=NamedHost)
 
 
-def claim_phase(masters: Iterable[Claimant], laptop: str) -> Phase:
+def claim_phase(masters: Iterable[ClaimableHost], laptop: str) -> Phase:
     """Return the phase that claims the masters, which locks out other runs.
 
     Every laptop claims in the same order, so if two laptops race, one of them fails at the first host.
@@ -32,44 +32,46 @@ def claim_phase(masters: Iterable[Claimant], laptop: str) -> Phase:
             master,
             "claim the host",
             {"laptop": laptop},
-            done_if=one(master, is_ours(master)),  # a claim may have been released since
+            done_if=probe_one(master, claim_query(master)),  # a claim may have been released since
             rerunnable=True,
         )
         for master in ordered
     )
-    return make_phase(PhaseName.CLAIM, steps, order=Order.SEQUENCE, barrier=all_of(ordered, is_ours))
+    return make_phase(PhaseName.CLAIM, steps, order=Order.SEQUENCE, barrier=probe_all(ordered, claim_query))
 
 
-def is_ours(master: Claimant) -> Script:
+def claim_query(master: ClaimableHost) -> Script:
     """Return the query that checks that the run has the claim on this master."""
     values = {"state": master.state, "run": master.run}
-    return look("claim/is_ours.sh", values, "this run holds the host")
+    return query_script("claim/is_ours.sh", values, "this run holds the host")
 
 
-def release_step(master: Named) -> Step:
+def release_step(master: NamedHost) -> Step:
     """Return the step that releases a host for the next run."""
     return script_step(StepName.RELEASE_CLAIM, master, "release the host", rerunnable=True)
 
 
-def is_set_aside(master: Master) -> Script:
+def set_aside_query(master: Master) -> Script:
     """Return the query that checks that the run has set this master's old data aside."""
-    values = {"state": master.state, "run": master.run, "kept": master.kept}
-    return look("keep/is_set_aside.sh", values, "the old data is kept in full, or there was none")
+    values = {"state": master.state, "run": master.run, "kept": master.kept_path}
+    return query_script("keep/is_set_aside.sh", values, "the old data is kept in full, or there was none")
 
 
-def push_step(name: str, master: Master, snapshot: SnapshotFacts, title: str, origin: OnHost | None = None) -> Step:
+def push_step(
+    name: str, master: Master, snapshot: SnapshotFacts, title: str, origin: HostLocation | None = None
+) -> Step:
     """Return the step that copies the snapshot into the run's directory, from ``origin`` or else from the laptop."""
     action: Script | Push
     if origin and origin.host == master.name:
         title += ", which is on this host"
         name = StepName.STAGE_COPY if name is StepName.STAGE_PUSH else name
-        values = {"source": origin.path, "path": master.snapshot, "sha256": snapshot.sha256}
-        action = Script(file=script_of(name), values=values, timeout_s=timeouts.COPY_S)
+        values = {"source": origin.path, "path": master.snapshot_path, "sha256": snapshot.sha256}
+        action = Script(file=step_script(name), values=values, timeout_s=timeouts.COPY_S)
     else:
         action = Push(
             source_host=origin.host if origin else "",
             source_path=origin.path if origin else "",
-            path=master.snapshot,
+            path=master.snapshot_path,
             sha256=snapshot.sha256,
             size_bytes=snapshot.size_bytes,
         )
@@ -107,28 +109,28 @@ def make_phase(
     )
 
 
-def look(file: str, values: Values, question: str = "", timeout_s: float = timeouts.LOOK_S) -> Script:
+def query_script(file: str, values: ScriptValues, question: str = "", timeout_s: float = timeouts.QUERY_S) -> Script:
     """Return the call of a read-only script. ``question`` states the checked condition for readers of the plan."""
     return Script(file=file, values=dict(values), question=question, timeout_s=timeout_s)
 
 
-def script_of(step: str) -> str:
+def step_script(step: str) -> str:
     """Return the script that a step runs, for example `release/remove.sh` for `release.remove.3`."""
     phase, verb, *_ = step.split(".")
     return f"{phase}/{verb}.sh"
 
 
-def folder_of(master: Master | ApiHost, run: str, step: str) -> str:
+def step_dir(master: Master | ApiHost, run: str, step: str) -> str:
     """Return the step's marker directory on its host. It contains one subdirectory per attempt."""
     return f"{master.state}/{run}/steps/{step}"
 
 
-def one(master: Named, call: Call, *, wait_s: float = 0.0) -> Probe:
+def probe_one(master: NamedHost, call: Call, *, wait_s: float = 0.0) -> Probe:
     """Return a probe with a single query on one host."""
     return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
 
-def all_of(
+def probe_all(
     masters: Iterable[Target], call: Callable[[Target], Exec | Script], *, wait_s: float = 0.0, dwell_s: float = 0.0
 ) -> Probe:
     """Return a probe with one query per host. ``call`` builds the query for a host."""
@@ -136,12 +138,12 @@ def all_of(
     return Probe(looks=queries, wait_s=wait_s, dwell_s=dwell_s)
 
 
-def joined(*probes: Probe) -> Probe:
+def merge_probes(*probes: Probe) -> Probe:
     """Return one probe with the queries of all given probes. It runs them once, without waiting."""
     return Probe(looks=tuple(query for probe in probes for query in probe.looks))
 
 
-def equal(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
+def equal_data_probe(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
     """Return the probe that checks that the members have equal data and a quorum.
 
     Hashing blocks a member's writes, so members that are ``serving`` are hashed one at a time.
@@ -149,23 +151,23 @@ def equal(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = 
     queries = tuple(
         Query(host=master.name, call=_equal_data_query(master, "none" if serving else "")) for master in masters
     )
-    return Probe(looks=queries, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect, in_turn=serving)
+    return Probe(looks=queries, judge=Judge.EQUAL, wait_s=timeouts.PROOF_WAIT_S, expect=expect, in_turn=serving)
 
 
 def _equal_data_query(master: Master, hash_at: str) -> Script:
     etcd = master.etcd
     values = {"state": master.state, "run": master.run, "data": etcd.data, "member": etcd.member_path}
     values |= {"hash_at": hash_at} if hash_at else {}
-    return look("start/is_equal.sh", values | peer_values(etcd) | client_values(etcd))
+    return query_script("start/is_equal.sh", values | peer_values(etcd) | client_values(etcd))
 
 
 def script_step(
     name: str,
-    master: Named,
+    master: NamedHost,
     title: str,
-    values: Values | None = None,
+    values: ScriptValues | None = None,
     *,
-    timeout_s: float = timeouts.MARK_S,
+    timeout_s: float = timeouts.SMALL_WRITE_S,
     requires: Probe | None = None,
     done_if: Probe | None = None,
     rerunnable: bool = False,
@@ -176,7 +178,7 @@ def script_step(
         id=f"{name}/{master.name}",
         host=master.name,
         title=title,
-        act=Script(file=script_of(name), values=dict(values or {}), timeout_s=timeout_s),
+        act=Script(file=step_script(name), values=dict(values or {}), timeout_s=timeout_s),
         requires=requires,
         done_if=done_if,
         rerunnable=rerunnable,
@@ -187,10 +189,10 @@ def script_step(
 def call_step(name: str, master: Master | ApiHost, title: str, action: Exec | Script) -> Step:
     """Return a rerunnable step without a probe of its own. A later probe checks its effect."""
     if isinstance(action, Script):
-        action = action.model_copy(update={"file": script_of(name)})
+        action = action.model_copy(update={"file": step_script(name)})
     return Step(id=f"{name}/{master.name}", host=master.name, title=title, act=action, rerunnable=True)
 
 
-def plain(unit: str) -> str:
+def short_unit_name(unit: str) -> str:
     """Return the unit's name without the suffix `.service`."""
     return unit.removesuffix(".service")

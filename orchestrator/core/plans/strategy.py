@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
-from orchestrator.core.backups.locations import OnHost
+from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -23,7 +23,7 @@ class Strategy(Protocol):
         ...
 
     @property
-    def resolves_first(self) -> bool:
+    def needs_peer_names(self) -> bool:
         """Whether staging needs the peers' names to resolve."""
         ...
 
@@ -33,39 +33,39 @@ class Strategy(Protocol):
         ...
 
     @property
-    def origin(self) -> OnHost | None:
+    def origin(self) -> HostLocation | None:
         """The location of the snapshot, if it is already on a master."""
         ...
 
     @property
-    def expected(self) -> Restored:
+    def expected(self) -> RestoredState:
         """The state that every restored member must report."""
         ...
 
-    def stage(self, master: Master) -> Iterable[Step]:
+    def stage_steps(self, master: Master) -> Iterable[Step]:
         """Return the steps that prepare the restore while the old etcd still serves."""
         ...
 
-    def staged(self, master: Master) -> Script:
+    def staged_query(self, master: Master) -> Script:
         """Return the query that checks that the preparation is complete."""
         ...
 
-    def keep(self, master: Master) -> Step:
+    def keep_step(self, master: Master) -> Step:
         """Return the step that sets the old data aside."""
         ...
 
-    def commit(self, master: Master) -> Iterable[Step]:
+    def commit_steps(self, master: Master) -> Iterable[Step]:
         """Return the steps that make etcd use the snapshot's data at its next start."""
         ...
 
-    def in_place(self, master: Master) -> Script:
+    def in_place_query(self, master: Master) -> Script:
         """Return the query that checks that etcd will use the snapshot's data at its next start."""
         ...
 
-    def committed(self, master: Master) -> Script:
+    def committed_query(self, master: Master) -> Script:
         """Return a query like ``in_place_query`` that also passes if this run has since let the host start."""
         ...
 
-    def proven(self, master: Master) -> Iterable[Step]:
+    def steps_after_proof(self, master: Master) -> Iterable[Step]:
         """Return the steps to run once the member is proven to be restored."""
         ...

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence, Sized
 
-from orchestrator.core.backups.locations import OnHost
+from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks import WAL_BYTES
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -15,7 +15,7 @@ from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.text import join_names, pluralize, printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.core.transfer.chains import LAPTOP
-from orchestrator.core.transfer.relay import Relay, copies_sent
+from orchestrator.core.transfer.relay import Relay, count_laptop_uploads
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 # Measured with three masters on shared disks, and rounded towards the slow side.
@@ -24,7 +24,7 @@ UPLINK_BYTES_PER_S = 50_000_000 // 8
 REBOOT_S = 120
 
 
-def facts_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
+def binding_facts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
     """Return the facts of the masters that the plan depends on. If one of them changes, a saved plan is stale."""
     masters = []
     for host in inventory.masters:
@@ -68,7 +68,7 @@ def restored_members(
     return listed | {etcd.member: etcd.peer_urls for etcd in configs}
 
 
-def never_start(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
+def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
     """Return the warnings that left-out masters must never boot from their old disks.
 
     ``members`` are the members of the restored cluster. Do not reword these warnings: ``leave_out`` finds them by their
@@ -108,7 +108,7 @@ def _old_members_warning(gone: Sequence[str], remaining: int) -> str:
     return f"{text}. The restored cluster refuses old members, but their API servers would show old data"
 
 
-def lost(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts]) -> tuple[str, ...]:
+def describe_data_loss(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts]) -> tuple[str, ...]:
     """Describe what the cluster loses: everything that was written after the snapshot was taken."""
     newest = max((facts.member.revision for facts in facts_by_host.values()), default=0)
     if not newest:
@@ -131,7 +131,7 @@ _RESTART_ADVICE = {
 }
 
 
-def tenants_lost(tenants: Mapping[str, int]) -> tuple[str, ...]:
+def describe_tenant_loss(tenants: Mapping[str, int]) -> tuple[str, ...]:
     """Describe what other applications that store data in this etcd lose, and what to restart afterwards.
 
     ``tenants`` has the number of keys under each top-level prefix.
@@ -143,13 +143,13 @@ def tenants_lost(tenants: Mapping[str, int]) -> tuple[str, ...]:
     )
 
 
-def estimate(
+def estimate_restore(
     inventory: Inventory,
     snapshot: SnapshotFacts,
     facts_by_host: Mapping[str, HostFacts],
     strategy: StrategyName = "aided",
     *,
-    origin: OnHost | None = None,
+    origin: HostLocation | None = None,
     relay: Relay | None = None,
 ) -> Estimate:
     """Estimate the transfer size and the duration of a restore.
@@ -159,7 +159,7 @@ def estimate(
     """
     masters = [facts_by_host[host.name] for host in inventory.masters]
     names = [host.name for host in inventory.masters]
-    upload_bytes = snapshot.size_bytes * copies_sent(relay, names, origin.host if origin else LAPTOP)
+    upload_bytes = snapshot.size_bytes * count_laptop_uploads(relay, names, origin.host if origin else LAPTOP)
     kept_bytes = sum(facts.volume.data_bytes for facts in masters)
     largest_bytes = max((facts.volume.data_bytes for facts in masters), default=0)
     restore_s = (largest_bytes + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S

@@ -12,13 +12,15 @@ from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Step
-from orchestrator.core.model.step_name import PhaseName, StepName, part_of, step_name
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_name_with_part
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import script_step
 from orchestrator.core.runs.markers import parse_run
 
 
-def taking_over(phases: Sequence[Phase], masters: Sequence[Master], run: str, plan: Plan | None) -> tuple[Phase, ...]:
+def with_take_over(
+    phases: Sequence[Phase], masters: Sequence[Master], run: str, plan: Plan | None
+) -> tuple[Phase, ...]:
     """Return the restore's phases, adapted to take over from ``run``. ``plan`` is that run's plan, if readable."""
     first_steps = {
         PhaseName.COMMIT: tuple(_cancel_scheduled_restores(masters, run)),
@@ -42,7 +44,7 @@ def _claim_from(step: Step, run: str) -> Step:
 
 def _cancel_scheduled_restores(masters: Sequence[Master], run: str) -> Iterator[Step]:
     for master in masters:
-        if "restore.db" in master.view.volume.data_entries:
+        if "restore.db" in master.facts.volume.data_entries:
             title = f"rename the restore.db of run {run}"
             values = {"data": master.etcd.data, "undone": run}
             yield script_step(StepName.COMMIT_DISARM, master, title, values, rerunnable=True)
@@ -59,4 +61,6 @@ def _remove_hosts_lines(masters: Sequence[Master], plan: Plan) -> Iterator[Step]
             master, author = by_name[step.host], parse_run(str(step.act.values.get("undone") or plan.run))
             values = {"hosts": master.host.paths.hosts, "undone": author}
             title = f"remove the lines of run {author} from {master.host.paths.hosts}"
-            yield script_step(part_of(StepName.RELEASE_HOSTS, author), master, title, values, rerunnable=True)
+            yield script_step(
+                step_name_with_part(StepName.RELEASE_HOSTS, author), master, title, values, rerunnable=True
+            )

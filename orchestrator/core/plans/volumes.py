@@ -18,12 +18,12 @@ from orchestrator.core.plans.steps import make_phase
 from orchestrator.core.text import shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-ANSWER_FLAG = "--volumes-done"
-MASTERS, FACTS = "ORCHESTRATOR_MASTERS", "ORCHESTRATOR_FACTS"
+VOLUMES_DONE_OPTION = "--volumes-done"
+MASTERS_ENV, PLAN_PATH_ENV = "ORCHESTRATOR_MASTERS", "ORCHESTRATOR_FACTS"
 
 
 @dataclass(frozen=True, slots=True)
-class Occasion:
+class HookContext:
     """The run for which a hook is called. ``undoes`` is the id of the run that is being undone, if any."""
 
     kind: str
@@ -38,7 +38,7 @@ class Occasion:
             "ORCHESTRATOR_KIND": self.kind,
             "ORCHESTRATOR_RUN": self.run,
             "ORCHESTRATOR_CLUSTER": self.cluster,
-            MASTERS: " ".join(master.name for master in masters),
+            MASTERS_ENV: " ".join(master.name for master in masters),
             "ORCHESTRATOR_REVISION": str(self.snapshot.revision),
             "ORCHESTRATOR_SNAPSHOT_SHA256": self.snapshot.sha256,
             "ORCHESTRATOR_SNAPSHOT_TAKEN_UTC": (self.snapshot.newest_renewal_utc or "").replace("+00:00", "Z"),
@@ -47,7 +47,7 @@ class Occasion:
 
 
 def volumes_phase(
-    policy: Volumes | VolumesHook | None, masters: Sequence[Master], context: Occasion, held: Probe
+    policy: Volumes | VolumesHook | None, masters: Sequence[Master], context: HookContext, held: Probe
 ) -> Phase:
     """Return the volumes phase of a restore. ``held`` is the probe that checks that every master is still held down."""
     if isinstance(policy, VolumesHook):
@@ -64,7 +64,7 @@ def volumes_phase(
 
 def pause_step(host: str, title: str, question: str) -> Step:
     """Return a step that waits for the operator's confirmation, which is recorded in a marker on ``host``."""
-    act = Pause(question=question, answer_flag=ANSWER_FLAG)
+    act = Pause(question=question, answer_flag=VOLUMES_DONE_OPTION)
     return Step(id=f"{StepName.VOLUMES_PAUSE}/{host}", host=host, title=title, act=act, rerunnable=True)
 
 
@@ -74,7 +74,7 @@ def hook_steps(
     policy: VolumesHook,
     targets: Sequence[Master],
     masters: Sequence[Master],
-    context: Occasion,
+    context: HookContext,
 ) -> tuple[Step, ...]:
     """Return the steps that run a hook: one on each master in ``targets``, or a single one on the laptop.
 
@@ -84,10 +84,12 @@ def hook_steps(
     undo = f"run {shell_line(policy.undo)}" if policy.undo else "left to the operator"
     steps = []
     for master in targets:
-        action: Hook | LocalHook = LocalHook(argv=argv, env=common, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
+        action: Hook | LocalHook = LocalHook(
+            argv=argv, env=common, timeout_s=policy.timeout_s, answer_flag=VOLUMES_DONE_OPTION
+        )
         if policy.on is HookPlace.MASTERS:
             env = common | _master_environment(master)
-            action = Hook(argv=argv, env=env, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
+            action = Hook(argv=argv, env=env, timeout_s=policy.timeout_s, answer_flag=VOLUMES_DONE_OPTION)
         steps.append(
             Step(
                 id=f"{name}/{master.name}",
@@ -108,20 +110,20 @@ def _master_environment(master: Master) -> dict[str, str]:
         "ORCHESTRATOR_NODE": master.host.node,
         "ORCHESTRATOR_MEMBER": master.etcd.member,
         "ORCHESTRATOR_DATA": master.etcd.data,
-        FACTS: f"{master.folder}/plan.json",
+        PLAN_PATH_ENV: f"{master.run_dir}/plan.json",
     }
 
 
 def hook_note(steps: Sequence[Step]) -> str:
     """Return a note for readers of the plan that lists the hook's environment variables."""
     names = {name for step in steps if isinstance(step.act, Hook | LocalHook) for name in step.act.env}
-    listed = ", ".join(sorted(names - {FACTS}))
-    return f"its environment has {listed}; {FACTS} is the path of a file with this whole plan"
+    listed = ", ".join(sorted(names - {PLAN_PATH_ENV}))
+    return f"its environment has {listed}; {PLAN_PATH_ENV} is the path of a file with this whole plan"
 
 
-def with_masters(step: Step, masters: Sequence[str]) -> Step:
+def with_hook_masters(step: Step, masters: Sequence[str]) -> Step:
     """Return the step with ``masters`` as the list of masters in its hook's environment, if it runs a hook."""
     if not isinstance(step.act, Hook | LocalHook):
         return step
-    env = step.act.env | {MASTERS: " ".join(masters)}
+    env = step.act.env | {MASTERS_ENV: " ".join(masters)}
     return step.model_copy(update={"act": step.act.model_copy(update={"env": env})})

@@ -24,20 +24,20 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.leave_out import fit_quorum
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.services import units_of
-from orchestrator.core.plans.steps import claim_phase, look, make_phase, release_step
+from orchestrator.core.plans.leave_out import drop_waits_without_quorum
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.services import managed_units
+from orchestrator.core.plans.steps import claim_phase, make_phase, query_script, release_step
 from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.runs.phases import PHASES
-from orchestrator.core.scripts import used_by
+from orchestrator.core.scripts import scripts_used_by
 
-STEP = StepName.WORKERS_RESTART
+RESTART_STEP = StepName.WORKERS_RESTART
 REBOOT_TITLE = "reboot the workers, without a drain"
 
 
 @dataclass(frozen=True, slots=True)
-class Workers:
+class WorkerRestartPlanner:
     """The planner for restarting a cluster's workers.
 
     Attributes:
@@ -46,7 +46,7 @@ class Workers:
     """
 
     inventory: Inventory
-    views: Mapping[str, HostFacts]
+    facts_by_host: Mapping[str, HostFacts]
     distro: Distro
     run: str
     with_masters: bool
@@ -59,7 +59,7 @@ class Workers:
         """
         policy = self.inventory.policies.workers
         # Unreachable workers come last, so that their failure does not keep the others from restarting.
-        workers = sorted(self.inventory.workers, key=lambda worker: worker.name not in self.views)
+        workers = sorted(self.inventory.workers, key=lambda worker: worker.name not in self.facts_by_host)
         note = ""
         if policy.restart is Restart.NONE:
             note = "the policy leaves the workers alone: their watches are stale until you restart them"
@@ -81,14 +81,16 @@ class Workers:
         """Yield one step per master and API host, which restarts the containers that predate the restore."""
         if not self.with_masters:
             return
-        for host in self.inventory.stopped:
-            renewed = look("workers/is_renewed.sh", {"state": host.paths.state}, "no container is older than etcd")
+        for host in self.inventory.hosts_to_stop:
+            renewed = query_script(
+                "workers/is_renewed.sh", {"state": host.paths.state}, "no container is older than etcd"
+            )
             yield Step(
                 id=f"{StepName.WORKERS_PODS}/{host.name}",
                 host=host.name,
                 title="stop the containers that have outlived the restore; kubelet starts them again",
                 act=Script(file="workers/pods.sh", timeout_s=self._grace_s),
-                done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.MARK_S),
+                done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.SMALL_WRITE_S),
                 rerunnable=True,
             )
 
@@ -99,19 +101,19 @@ class Workers:
 
     def _restart_step(self, worker: Host) -> Step:
         policy = self.inventory.policies.workers
-        restarted = look(
+        restarted = query_script(
             "workers/is_restarted.sh",
             {
-                "restarts": f"{worker.paths.state}/{self.run}/steps/{STEP}",
+                "restarts": f"{worker.paths.state}/{self.run}/steps/{RESTART_STEP}",
                 "how": self._restart_mode(worker).value,
                 "kubelet": f"{worker.units.kubelet}.service",
             },
         )
         batch = policy.batch_size(len(self.inventory.workers))
-        poll_s = max(timeouts.WORKER_POLL_S, timeouts.WORKER_POLL_EACH_S * batch)
+        poll_s = max(timeouts.WORKER_POLL_S, timeouts.POLL_PER_WORKER_S * batch)
         title, action = self._title_and_action(worker)
         return Step(
-            id=f"{STEP}/{worker.name}",
+            id=f"{RESTART_STEP}/{worker.name}",
             host=worker.name,
             title=title,
             act=action,
@@ -125,8 +127,8 @@ class Workers:
         )
 
     def _node_queries(self, worker: Host) -> Iterator[Query]:
-        for host in self.inventory.stopped:
-            facts = self.views.get(host.name)
+        for host in self.inventory.hosts_to_stop:
+            facts = self.facts_by_host.get(host.name)
             if facts is None:
                 continue
             member = client_values(facts.member.config) if facts.member.config else {}
@@ -136,7 +138,7 @@ class Workers:
                 **member,
                 **api_values(host, facts, self.run),
             }
-            yield Query(host=host.name, call=look("workers/is_node_ready.sh", values))
+            yield Query(host=host.name, call=query_script("workers/is_node_ready.sh", values))
 
     def _restart_mode(self, worker: Host) -> Restart:
         """Return how to restart this worker. This is normally what the policy says.
@@ -145,14 +147,14 @@ class Workers:
         worker's runtime is not restarted, the step stops the containers itself.
         """
         restart = self.inventory.policies.workers.restart
-        containers_survive = f"{worker.units.runtime}.service" not in units_of(self.distro, worker)
+        containers_survive = f"{worker.units.runtime}.service" not in managed_units(self.distro, worker)
         must_stop = self.watches_are_stale and self.distro.restart_ends_pods and containers_survive
         return Restart.PODS if restart is Restart.SERVICES and must_stop else restart
 
     def _title_and_action(self, worker: Host) -> tuple[str, Action]:
         if self._restart_mode(worker) is Restart.REBOOT:
             return "reboot, without a drain", Reboot()
-        units, stops_pods = units_of(self.distro, worker), self._restart_mode(worker) is Restart.PODS
+        units, stops_pods = managed_units(self.distro, worker), self._restart_mode(worker) is Restart.PODS
         return (
             "restart services, then every container of its pods" if stops_pods else "restart services",
             Script(
@@ -164,9 +166,9 @@ class Workers:
         )
 
 
-def outlives(inventory: Inventory, distro: Distro) -> bool:
+def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
     """Return whether containers on the masters keep running through a run, because it does not stop their runtime."""
-    return any(f"{host.units.runtime}.service" not in units_of(distro, host) for host in inventory.stopped)
+    return any(f"{host.units.runtime}.service" not in managed_units(distro, host) for host in inventory.hosts_to_stop)
 
 
 def workers_phase(
@@ -174,11 +176,13 @@ def workers_phase(
 ) -> Phase:
     """Return the workers phase of a restore with this strategy."""
     is_bumped = strategy.expected.revision > strategy.snapshot.revision
-    with_masters = not is_bumped and outlives(inventory, distro)
-    return Workers(inventory, facts_by_host, distro, run, with_masters, watches_are_stale=not is_bumped).phase()
+    with_masters = not is_bumped and containers_outlive_run(inventory, distro)
+    return WorkerRestartPlanner(
+        inventory, facts_by_host, distro, run, with_masters, watches_are_stale=not is_bumped
+    ).phase()
 
 
-def for_rollback(inventory: Inventory) -> Inventory:
+def with_rollback_restart(inventory: Inventory) -> Inventory:
     """Return the inventory with the worker restart policy that a rollback needs.
 
     A rollback cannot bump the revision. That would take a new restore, and the data would then differ from the old data
@@ -187,7 +191,7 @@ def for_rollback(inventory: Inventory) -> Inventory:
     return inventory.with_restart(Restart.PODS) if inventory.policies.workers.restart is Restart.SERVICES else inventory
 
 
-def restart_workers(
+def plan_worker_restart(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, run: str, laptop: str
 ) -> tuple[Phase, ...]:
     """Return the phases of a standalone rolling restart.
@@ -195,11 +199,11 @@ def restart_workers(
     The run claims the masters, so that no other run changes the cluster meanwhile. A restart of pods includes the
     masters, where a hanging runtime may have left old containers.
     """
-    masters = masters_of(inventory, facts_by_host, run)
+    masters = build_masters(inventory, facts_by_host, run)
     with_masters = inventory.policies.workers.restart is Restart.PODS
     return (
         claim_phase(masters, laptop),
-        Workers(inventory, facts_by_host, distro, run, with_masters=with_masters).phase(),
+        WorkerRestartPlanner(inventory, facts_by_host, distro, run, with_masters=with_masters).phase(),
         make_phase(PhaseName.RELEASE, tuple(release_step(master) for master in masters)),
     )
 
@@ -242,13 +246,13 @@ def disrupts_more(planned: Inventory, merged: Inventory) -> bool:
     return is_harsher or not {host.name for host in merged.workers} <= {host.name for host in planned.workers}
 
 
-def with_workers(
+def replan_workers(
     plan: Plan, merged: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, scripts: Mapping[str, str]
 ) -> Plan:
     """Return the plan with new steps for the workers of the merged inventory."""
-    inventory = for_rollback(merged) if plan.kind == "rollback" else merged
+    inventory = with_rollback_restart(merged) if plan.kind == "rollback" else merged
     is_stale = plan.kind == "restore" and not plan.bump
-    restarts = Workers(
+    restarts = WorkerRestartPlanner(
         inventory, facts_by_host, distro, plan.run, with_masters=False, watches_are_stale=is_stale
     ).phase()
     phases = list(plan.phases)
@@ -256,6 +260,6 @@ def with_workers(
         if phase.name is PhaseName.WORKERS:
             on_masters = tuple(step for step in phase.steps if step.name == StepName.WORKERS_PODS)
             phases[index] = restarts.model_copy(update={"steps": (*on_masters, *restarts.steps)})
-    files = plan.files | used_by((restarts,), scripts)
-    fitted = fit_quorum(plan.kind, merged, tuple(phases))
+    files = plan.files | scripts_used_by((restarts,), scripts)
+    fitted = drop_waits_without_quorum(plan.kind, merged, tuple(phases))
     return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files})

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.model.outcome import Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
+from orchestrator.core.proof.exit_reason import explain_no_response
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
-from orchestrator.core.proof.last_words import no_answer
-from orchestrator.core.proof.restored import old_files, reports_healthy
+from orchestrator.core.proof.restored import find_old_files, reports_healthy
 from orchestrator.core.text import to_int
 from orchestrator.etcd.members import HashKv
 
 
 @dataclass(frozen=True, slots=True)
-class MemberAnswers:
+class AgreementOutput:
     """The output of ``is_equal.sh`` for one member.
 
     Attributes:
@@ -37,7 +37,7 @@ class MemberAnswers:
     files: str = ""
     returned: str = ""
     armed: str = ""
-    last_words: str = ""
+    fatal_log_line: str = ""
 
 
 FACTS = {
@@ -46,23 +46,23 @@ FACTS = {
 }
 
 
-def read_answers(text: str) -> MemberAnswers:
+def read_agreement_output(text: str) -> AgreementOutput:
     """Parse the output of ``is_equal.sh``. Unreadable parts are left out."""
     facts = parse_facts(text)
     newest, at_round = (parse_http(facts.get(name, "")).body for name in ("hashkv_now", "hashkv_round"))
-    return MemberAnswers(
+    return AgreementOutput(
         hashes=read_hashes((newest, 0), (at_round, to_int(facts.get("round", "")))),
         cluster_id=parse_http(facts.get("members", "")).headers.get("x-etcd-cluster-id", ""),
         healthy=reports_healthy(parse_http(facts.get("health", "")).body),
         files=facts.get("files", ""),
         returned=facts.get("returned", "").strip(),
         armed=facts.get("armed", "").strip(),
-        last_words=facts.get("last_words", ""),
+        fatal_log_line=facts.get("last_words", ""),
     )
 
 
 def judge_equal(
-    members: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True
+    members: Mapping[str, AgreementOutput], expect: Mapping[str, str], *, hashed: bool = True
 ) -> ProbeVerdict:
     """Judge whether the members agree.
 
@@ -82,32 +82,34 @@ def judge_equal(
         if (reason := _failure_reason(member, expect.get("cluster_id", "")))
     }
     if wrong:
-        return ProbeVerdict(Answer.WRONG, wrong)
+        return ProbeVerdict(ProbeAnswer.WRONG, wrong)
     if reasons := {host: reason for host, member in members.items() if (reason := _pending_reason(member))}:
-        return ProbeVerdict(Answer.NO, reasons)
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
     cluster_ids = {member.cluster_id for member in members.values()}
     if len(cluster_ids) > 1:
         reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
-        return ProbeVerdict(Answer.WRONG, dict.fromkeys(members, reason))
+        return ProbeVerdict(ProbeAnswer.WRONG, dict.fromkeys(members, reason))
     if not hashed:
-        return ProbeVerdict(Answer.YES)
-    if without_hash := {host: no_answer(member.last_words) for host, member in members.items() if not member.hashes}:
-        return ProbeVerdict(Answer.NO, without_hash)
+        return ProbeVerdict(ProbeAnswer.YES)
+    if without_hash := {
+        host: explain_no_response(member.fatal_log_line) for host, member in members.items() if not member.hashes
+    }:
+        return ProbeVerdict(ProbeAnswer.NO, without_hash)
     return judge_hashes({host: member.hashes for host, member in members.items()}, cluster_ids.pop())
 
 
-def _failure_reason(member: MemberAnswers, cluster_id: str) -> str:
+def _failure_reason(member: AgreementOutput, cluster_id: str) -> str:
     """Return what is wrong with the member that waiting cannot fix, or an empty string."""
     if cluster_id and member.cluster_id and member.cluster_id != cluster_id:
         return f"its cluster id is {member.cluster_id}, but the old one was {cluster_id}"
-    if member.hashes and member.returned not in ("", "none") and not old_files(member.files, member.returned):
+    if member.hashes and member.returned not in ("", "none") and not find_old_files(member.files, member.returned):
         return "it does not run on the files that were put back: something has restored it again"
     return ""
 
 
-def _pending_reason(member: MemberAnswers) -> str:
+def _pending_reason(member: AgreementOutput) -> str:
     if not member.cluster_id:
-        return no_answer(member.last_words)
+        return explain_no_response(member.fatal_log_line)
     if member.armed:
         return f"{member.armed.split()[0]} is still in the data volume"
     return "" if member.healthy else "no quorum yet"

@@ -16,16 +16,16 @@ from enum import StrEnum
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.queries import Names, client_values, peer_values
+from orchestrator.core.hosts.queries import NameBudget, client_values, peer_values
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.cost import MASTERS, NODES, ResourceCount
+from orchestrator.core.model.cost import MASTER_LEASES, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
 from orchestrator.core.text import shell_line
-from orchestrator.core.timeouts import HOLDS_S
+from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.ids import ClusterIds
-from orchestrator.etcd.members import AnswerError, HashKv, Status, parse_hash_kv, parse_range, parse_status
+from orchestrator.etcd.members import HashKv, ResponseError, Status, parse_hash_kv, parse_range, parse_status
 from orchestrator.frozen import Frozen, HashNumber
 from orchestrator.kubernetes.registry import read_key
 
@@ -81,7 +81,7 @@ class StaleKind(StrEnum):
     API_SERVER = "API server"
 
 
-class Stale(Frozen):
+class StaleObject(Frozen):
     """A node or an API server that the snapshot brought back, and whose lease has not been renewed since.
 
     ``command`` removes it. The command must run on ``host`` or, if that is empty, on any machine with kubectl.
@@ -106,21 +106,21 @@ class Evidence(Frozen):
     snapshot_keys: int
     members: tuple[MemberEvidence, ...] = ()
     resources: tuple[ResourceEvidence, ...] = ()
-    stale: tuple[Stale, ...] = ()
+    stale: tuple[StaleObject, ...] = ()
     missing: tuple[str, ...] = ()
 
 
-def holds_look(etcd: EtcdConfig, revision: int) -> Script:
+def contents_query(etcd: EtcdConfig, revision: int) -> Script:
     """Return the query that asks a member for its hash and key count, both now and at the restored revision."""
     values = peer_values(etcd) | client_values(etcd) | {"revision": str(revision)}
-    return Script(file="observe/contents.sh", values=values, timeout_s=HOLDS_S)
+    return Script(file="observe/contents.sh", values=values, timeout_s=INSPECT_MEMBER_S)
 
 
 FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
 
 
-def read_member(
-    master: MasterFacts, output: str, restored: Restored, ids: ClusterIds, proof: Proof | None
+def read_member_evidence(
+    master: MasterFacts, output: str, restored: RestoredState, ids: ClusterIds, proof: Proof | None
 ) -> MemberEvidence:
     """Parse one member's output of `observe/contents.sh`.
 
@@ -150,25 +150,25 @@ def read_member(
 
 
 def _status_or_none(body: str) -> Status | None:
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_status(body)
     return None
 
 
 def _hash_or_none(body: str) -> HashKv | None:
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_hash_kv(body)
     return None
 
 
 def _count_or_none(body: str) -> int | None:
-    with suppress(AnswerError):
+    with suppress(ResponseError):
         return parse_range(body).count
     return None
 
 
 @dataclass(slots=True)
-class Census:
+class KeyCensus:
     """A counter of the live keys by resource, which also records when each node and API server renewed its lease."""
 
     prefix: str
@@ -177,23 +177,23 @@ class Census:
     _nodes: list[str] = field(default_factory=list)
     _node_leases: dict[str, int] = field(default_factory=dict)
     _api_servers: dict[str, int] = field(default_factory=dict)
-    _names: Names = field(default_factory=Names)
+    _names: NameBudget = field(default_factory=NameBudget)
 
     def add(self, key: bytes, mod_revision: int) -> None:
-        """Count a live key. Raises ``AnswerError`` if the recorded names take too much memory."""
+        """Count a live key. Raises ``ResponseError`` if the recorded names take too much memory."""
         object_key = read_key(self.prefix.encode(), key)
         is_lease = (object_key.resource, object_key.namespace) == (_LEASES, _NODE_LEASES)
-        if is_lease or object_key.resource in (NODES, MASTERS) or object_key.resource not in self._counts:
-            self._names.keep(object_key.resource + object_key.name, _ROW_BYTES)
+        if is_lease or object_key.resource in (NODES, MASTER_LEASES) or object_key.resource not in self._counts:
+            self._names.charge(object_key.resource + object_key.name, _ROW_BYTES)
         self._counts[object_key.resource] += 1
         if object_key.resource == NODES:
             self._nodes.append(object_key.name)
-        elif object_key.resource == MASTERS:
+        elif object_key.resource == MASTER_LEASES:
             self._api_servers[object_key.name] = mod_revision
         elif is_lease:
             self._node_leases[object_key.name] = mod_revision
 
-    def resources(self, planned: tuple[ResourceCount, ...]) -> tuple[ResourceEvidence, ...]:
+    def resource_counts(self, planned: tuple[ResourceCount, ...]) -> tuple[ResourceEvidence, ...]:
         """Return the counts of each resource that is in the snapshot, existed when the plan was made, or exists now."""
         before = {row.resource: row for row in planned}
         compared = any(row.live is not None for row in planned)
@@ -203,7 +203,7 @@ class Census:
             rows.append(ResourceEvidence(resource=name, before=row.live, snapshot=row.snapshot, now=self._counts[name]))
         return tuple(rows)
 
-    def stale(self, host: str, etcd: EtcdConfig) -> tuple[Stale, ...]:
+    def stale_objects(self, host: str, etcd: EtcdConfig) -> tuple[StaleObject, ...]:
         """Return the nodes and API servers that have not renewed their lease since the restore.
 
         ``host`` is a master with etcdctl, on which the suggested commands can run. If the cluster has no node leases,
@@ -211,18 +211,20 @@ class Census:
         """
         not_renewed = [name for name in self._nodes if self._node_leases.get(name, 0) <= self.snapshot_revision]
         nodes = tuple(
-            Stale(kind=StaleKind.NODE, name=name, host="", command=shell_line(("kubectl", "delete", "node", name)))
+            StaleObject(
+                kind=StaleKind.NODE, name=name, host="", command=shell_line(("kubectl", "delete", "node", name))
+            )
             for name in sorted(not_renewed)
             if self._node_leases
         )
         tls = etcd.client_tls
         flags = (f"--endpoints={etcd.client_url}", f"--cacert={tls.ca}", f"--cert={tls.cert}", f"--key={tls.key}")
         return nodes + tuple(
-            Stale(
+            StaleObject(
                 kind=StaleKind.API_SERVER,
                 name=name,
                 host=host,
-                command=shell_line(("etcdctl", *flags, "del", f"{self.prefix}{MASTERS}/{name}")),
+                command=shell_line(("etcdctl", *flags, "del", f"{self.prefix}{MASTER_LEASES}/{name}")),
             )
             for name, revision in sorted(self._api_servers.items())
             if revision <= self.snapshot_revision

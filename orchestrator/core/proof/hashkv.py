@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
-from orchestrator.core.model.outcome import Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.proof import Proof
-from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
+from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 
 
 def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
@@ -23,7 +23,7 @@ def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
     """
     hashes = []
     for body, requested_revision in responses:
-        with suppress(AnswerError):
+        with suppress(ResponseError):
             response = parse_hash_kv(body)
             hashes.append(response.model_copy(update={"revision": requested_revision or response.revision}))
     return tuple(hashes)
@@ -40,10 +40,10 @@ def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> P
     }
     common = set.intersection(*(set(host_hashes) for host_hashes in by_host.values()))
     if not common:
-        return ProbeVerdict(Answer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
+        return ProbeVerdict(ProbeAnswer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
     revision, compacted = max(common)
     values = {host: host_hashes[revision, compacted] for host, host_hashes in by_host.items()}
     if len(set(values.values())) > 1:
         reasons = {host: f"its HashKV at revision {revision} is {value}" for host, value in values.items()}
-        return ProbeVerdict(Answer.NO, reasons)
-    return ProbeVerdict(Answer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
+    return ProbeVerdict(ProbeAnswer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))

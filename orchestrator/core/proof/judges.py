@@ -10,19 +10,19 @@ from collections.abc import Sequence
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.model.outcome import Answer, Failure, Output, ProbeVerdict
+from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe
-from orchestrator.core.model.restored import Restored
-from orchestrator.core.proof.agreement import judge_equal, read_answers
-from orchestrator.core.proof.api_answers import single_object
-from orchestrator.core.proof.restored import Shown, judge_member, judge_together
+from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.proof.agreement import judge_equal, read_agreement_output
+from orchestrator.core.proof.api_queries import single_object
+from orchestrator.core.proof.restored import RestoreOutput, judge_cluster, judge_member
 from orchestrator.core.text import to_int
-from orchestrator.etcd.members import AnswerError, Range, parse_members, parse_range
+from orchestrator.etcd.members import Range, ResponseError, parse_members, parse_range
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.nodes import read_lease, read_node
 
 
-def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
+def judge_probe(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
     """Return the verdict on a probe. ``outputs`` are the results of its queries, in the same order.
 
     ``hashed`` is passed on to ``judge_equal``.
@@ -33,19 +33,19 @@ def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> Pr
     unreachable = {host: _describe_failure(output) for host, output in host_outputs if output.failure}
     if unreachable:
         slow = tuple(host for host, output in host_outputs if output.failure is Failure.TIMEOUT)
-        return ProbeVerdict(Answer.UNKNOWN, unreachable, slow=slow)
+        return ProbeVerdict(ProbeAnswer.UNKNOWN, unreachable, slow=slow)
     if probe.judge is Judge.EXIT:
         return _judge_exit(host_outputs)
     if probe.judge is Judge.EQUAL:
         return judge_equal(
-            {host: read_answers(output.text) for host, output in host_outputs}, probe.expect, hashed=hashed
+            {host: read_agreement_output(output.text) for host, output in host_outputs}, probe.expect, hashed=hashed
         )
-    expected = Restored.of_texts(probe.expect)
-    members = {host: read_shown(output) for host, output in host_outputs}
+    expected = RestoredState.from_texts(probe.expect)
+    members = {host: read_restore_output(output) for host, output in host_outputs}
     if probe.judge is Judge.MEMBER:
         (host,) = members
         return judge_member(host, members[host], expected)
-    return judge_together(members, expected)
+    return judge_cluster(members, expected)
 
 
 def _describe_failure(output: Output) -> str:
@@ -59,9 +59,9 @@ def _judge_exit(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
         if output.exit_code != 0
     }
     if not reasons:
-        return ProbeVerdict(Answer.YES)
+        return ProbeVerdict(ProbeAnswer.YES)
     has_error = any(output.exit_code not in (0, 1) for _, output in host_outputs)
-    return ProbeVerdict(Answer.UNKNOWN if has_error else Answer.NO, reasons)
+    return ProbeVerdict(ProbeAnswer.UNKNOWN if has_error else ProbeAnswer.NO, reasons)
 
 
 FACTS = {
@@ -71,23 +71,23 @@ FACTS = {
 }
 
 
-def read_shown(output: Output) -> Shown:
+def read_restore_output(output: Output) -> RestoreOutput:
     """Parse the output of `is_restored.sh`."""
     facts = parse_facts(output.text)
     members = parse_http(facts.get("members", ""))
-    return Shown(
+    return RestoreOutput(
         hashkv=parse_http(facts.get("hashkv", "")).body,
         hashkv_now=parse_http(facts.get("hashkv_now", "")).body,
         cluster_id=members.headers.get("x-etcd-cluster-id", ""),
         health=parse_http(facts.get("health", "")).body,
         files=facts.get("files", ""),
-        kept=facts.get("kept", ""),
+        old_files=facts.get("kept", ""),
         armed=facts.get("armed", ""),
-        witnessed=facts.get("witnessed", ""),
+        hashkv_at_start=facts.get("witnessed", ""),
         hashkv_round=parse_http(facts.get("hashkv_round", "")).body,
         round_revision=to_int(facts.get("round", "")),
         members=_member_ids(members.body),
-        last_words=facts.get("last_words", ""),
+        fatal_log_line=facts.get("last_words", ""),
     )
 
 
@@ -95,7 +95,7 @@ def _member_ids(body: str) -> frozenset[str]:
     """Return the ids in a member list, or an empty set if the response is not one."""
     try:
         return frozenset(member.id for member in parse_members(body))
-    except AnswerError:
+    except ResponseError:
         return frozenset()
 
 
@@ -107,25 +107,25 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     """
     worker, worker_output = host_outputs[0]
     if worker_output.failure:
-        return ProbeVerdict(Answer.NO, {worker: "no answer yet"})
+        return ProbeVerdict(ProbeAnswer.NO, {worker: "no answer yet"})
     if worker_output.exit_code != 0:
-        return ProbeVerdict(Answer.NO, {worker: worker_output.text.strip() or "not restarted yet"})
+        return ProbeVerdict(ProbeAnswer.NO, {worker: worker_output.text.strip() or "not restarted yet"})
     restarted_at_s = to_int((worker_output.text.split() or [""])[-1])
     if not restarted_at_s:
-        return ProbeVerdict(Answer.NO, {worker: "it did not report when it was restarted"})
+        return ProbeVerdict(ProbeAnswer.NO, {worker: "it did not report when it was restarted"})
     reasons, faults = [], []
     for _, output in host_outputs[1:]:
         try:
             reasons += [] if output.failure else [_node_pending_reason(output, restarted_at_s)]
-        except (AnswerError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
+        except (ResponseError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
             faults.append(f"cannot read its Node: {error}")
     if 2 * reasons.count("") > len(reasons):  # a majority, so that no single master lets the next workers restart
-        return ProbeVerdict(Answer.YES)
-    return ProbeVerdict(Answer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
+        return ProbeVerdict(ProbeAnswer.YES)
+    return ProbeVerdict(ProbeAnswer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
 
 
 def _node_pending_reason(output: Output, restarted_at_s: int) -> str:
-    """Return why the Node is not back yet, or an empty string. Raises AnswerError, ObjectError or LookupError.
+    """Return why the Node is not back yet, or an empty string. Raises ResponseError, ObjectError or LookupError.
 
     ``restarted_at_s`` is in seconds since 1970 by the worker's own clock, which also dates the lease's renewals.
     """

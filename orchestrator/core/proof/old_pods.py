@@ -13,10 +13,10 @@ from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import to_int
-from orchestrator.core.timeouts import ASKED_WITHIN_S, LOOK_S
+from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, QUERY_S
 from orchestrator.errors import suggest_command
 
-END_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
+RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
 """The command that restarts the old pods."""
 
 FACTS = {"observe/pods.sh": "pods restored"}
@@ -26,7 +26,7 @@ OldPods = Mapping[str, tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Ages:
+class ContainerAges:
     """The ages that one host reports, in seconds.
 
     Attributes:
@@ -38,27 +38,27 @@ class Ages:
     containers: tuple[tuple[str, int], ...]
 
 
-def looks_at_pods(plan: Plan) -> dict[str, Script]:
+def pod_age_queries(plan: Plan) -> dict[str, Script]:
     """Return the query for each host if the run leaves old watches stale, and no queries otherwise."""
     if plan.kind not in ("restore", "rollback") or plan.bump:
         return {}
-    hosts = (*plan.inventory.stopped, *plan.inventory.workers)
+    hosts = (*plan.inventory.hosts_to_stop, *plan.inventory.workers)
     return {
-        host.name: Script(file="observe/pods.sh", values={"state": host.paths.state}, timeout_s=LOOK_S)
+        host.name: Script(file="observe/pods.sh", values={"state": host.paths.state}, timeout_s=QUERY_S)
         for host in hosts
     }
 
 
-def read_ages(text: str) -> Ages:
+def read_ages(text: str) -> ContainerAges:
     """Parse the output of `observe/pods.sh`."""
     facts = parse_facts(text)
     lines = (line.partition(" ") for line in facts.get("pods", "").splitlines())
     ages = ((name, to_int(age, None)) for age, _, name in lines)
     containers = tuple((name, age) for name, age in ages if age is not None)
-    return Ages(to_int(facts.get("restored", ""), None), containers)
+    return ContainerAges(to_int(facts.get("restored", ""), None), containers)
 
 
-def find_old_pods(ages_by_host: Mapping[str, Ages]) -> OldPods:
+def find_old_pods(ages_by_host: Mapping[str, ContainerAges]) -> OldPods:
     """Return the pods that have a container that started before the first master was restored."""
     restored_s = max((ages.restored_s for ages in ages_by_host.values() if ages.restored_s is not None), default=None)
     if restored_s is None:
@@ -66,7 +66,7 @@ def find_old_pods(ages_by_host: Mapping[str, Ages]) -> OldPods:
     # The hosts are not queried at the same moment, so allow a margin. A container that started within this margin
     # cannot have reached the old API servers, which were already down.
     old = {
-        host: tuple(sorted({name for name, age_s in ages.containers if age_s > restored_s + ASKED_WITHIN_S}))
+        host: tuple(sorted({name for name, age_s in ages.containers if age_s > restored_s + MAX_QUERY_SKEW_S}))
         for host, ages in ages_by_host.items()
     }
     return {host: names for host, names in old.items() if names}

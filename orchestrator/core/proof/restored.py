@@ -18,16 +18,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from orchestrator.core.model.outcome import Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.proof.exit_reason import explain_no_response
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
-from orchestrator.core.proof.last_words import no_answer
-from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv, parse_health
+from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class RestoreOutput:
     """The output of ``templates/host/start/is_restored.sh`` on one host.
 
     The hash and health fields are HTTP response bodies. File lists have a `device inode birth size path` line per file.
@@ -51,57 +51,57 @@ class Shown:
     cluster_id: str
     health: str
     files: str
-    kept: str
+    old_files: str
     armed: str
-    witnessed: str = ""
+    hashkv_at_start: str = ""
     hashkv_round: str = ""
     round_revision: int = 0
     members: frozenset[str] = frozenset()
-    last_words: str = ""
+    fatal_log_line: str = ""
 
 
-def judge_member(host: str, member: Shown, expected: Restored) -> ProbeVerdict:
+def judge_member(host: str, member: RestoreOutput, expected: RestoredState) -> ProbeVerdict:
     """Judge whether one member has the snapshot's hash and a new raft log.
 
     If the snapshot's revision is already compacted, the verdict is yes, but has a ``late_reason`` instead of a proof.
     """
 
-    def verdict(answer: Answer, reason: str) -> ProbeVerdict:
+    def verdict(answer: ProbeAnswer, reason: str) -> ProbeVerdict:
         return ProbeVerdict(answer, {host: reason})
 
     if not member.hashkv_now:
-        return verdict(Answer.NO, no_answer(member.last_words))
-    if not member.kept:
-        return verdict(Answer.WRONG, "the list of the old files is missing: its raft log cannot be proven new")
-    if old := old_files(member.files, member.kept):
-        return verdict(Answer.WRONG, f"it still runs on the old data ({old[0]}): it ignored the restore")
+        return verdict(ProbeAnswer.NO, explain_no_response(member.fatal_log_line))
+    if not member.old_files:
+        return verdict(ProbeAnswer.WRONG, "the list of the old files is missing: its raft log cannot be proven new")
+    if old := find_old_files(member.files, member.old_files):
+        return verdict(ProbeAnswer.WRONG, f"it still runs on the old data ({old[0]}): it ignored the restore")
     if not has_member_files(member.files):
-        return verdict(Answer.NO, "its database or its WAL was not found: its raft log cannot be proven new")
+        return verdict(ProbeAnswer.NO, "its database or its WAL was not found: its raft log cannot be proven new")
     if expected.cluster_id and member.cluster_id and member.cluster_id != expected.cluster_id:
         mismatch = f"its cluster id is {member.cluster_id}, but this restore's is {expected.cluster_id}"
-        return verdict(Answer.WRONG, f"{mismatch}: it runs on other data")
+        return verdict(ProbeAnswer.WRONG, f"{mismatch}: it runs on other data")
     try:
         newest = parse_hash_kv(member.hashkv_now)
-    except AnswerError as error:
-        return verdict(Answer.WRONG, str(error))
+    except ResponseError as error:
+        return verdict(ProbeAnswer.WRONG, str(error))
     try:
         hashkv = newest if newest.revision <= expected.revision else _hash_at_snapshot(member, expected)
-    except AnswerError as error:
-        return ProbeVerdict(Answer.YES, late_reason=str(error))
+    except ResponseError as error:
+        return ProbeVerdict(ProbeAnswer.YES, late_reason=str(error))
     return _judge_hash(host, hashkv, expected, member.cluster_id)
 
 
-def _hash_at_snapshot(member: Shown, expected: Restored) -> HashKv:
-    """Return the member's hash at the snapshot's revision. Raises AnswerError if it has no comparable hash.
+def _hash_at_snapshot(member: RestoreOutput, expected: RestoredState) -> HashKv:
+    """Return the member's hash at the snapshot's revision. Raises ResponseError if it has no comparable hash.
 
     If the API servers have compacted the store, the hash that was recorded at the member's start is used. That is
     enough, because the member received every later revision through raft.
     """
     reason = ""
-    for body in (member.hashkv, member.witnessed):
+    for body in (member.hashkv, member.hashkv_at_start):
         try:
             hashkv = parse_hash_kv(body)
-        except AnswerError as error:
+        except ResponseError as error:
             reason = reason or f"its HashKV at revision {expected.revision} is no longer available: {error}"
             continue
         if hashkv.compacted_revision == expected.compacted_revision:
@@ -110,20 +110,22 @@ def _hash_at_snapshot(member: Shown, expected: Restored) -> HashKv:
             f"it was compacted at {hashkv.compacted_revision}, the snapshot at {expected.compacted_revision}: "
             "their HashKVs cannot be compared"
         )
-    raise AnswerError(reason)
+    raise ResponseError(reason)
 
 
-def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) -> ProbeVerdict:
+def _judge_hash(host: str, hashkv: HashKv, expected: RestoredState, cluster_id: str) -> ProbeVerdict:
     if hashkv.revision < expected.revision:
         reason = f"the member is at revision {hashkv.revision}, the snapshot at {expected.revision}"
-        return ProbeVerdict(Answer.WRONG, {host: reason})
+        return ProbeVerdict(ProbeAnswer.WRONG, {host: reason})
     if hashkv.hash_kv != expected.hash_kv:
         reason = f"its HashKV at revision {expected.revision} is {hashkv.hash_kv}, not {expected.hash_kv}"
-        return ProbeVerdict(Answer.WRONG, {host: reason})
-    return ProbeVerdict(Answer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision))
+        return ProbeVerdict(ProbeAnswer.WRONG, {host: reason})
+    return ProbeVerdict(
+        ProbeAnswer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision)
+    )
 
 
-def old_files(files: str, files_before: str) -> tuple[str, ...]:
+def find_old_files(files: str, files_before: str) -> tuple[str, ...]:
     """Return the paths in ``files`` that are files of the old data: those with the same inode and birth time.
 
     Both lists have a `device inode birth size path` line per file. The device number is ignored, because it may change
@@ -151,31 +153,31 @@ def has_member_files(files: str) -> bool:
     return any(path.endswith("/snap/db") for path in paths) and any(path.endswith(".wal") for path in paths)
 
 
-def judge_together(outputs: dict[str, Shown], expected: Restored) -> ProbeVerdict:
+def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) -> ProbeVerdict:
     """Judge the restored cluster as a whole, and repeat the checks of each member."""
     verdicts = {host: judge_member(host, member, expected) for host, member in outputs.items()}
     reasons = {host: reason for verdict in verdicts.values() for host, reason in verdict.reasons.items()}
-    if any(verdict.answer is Answer.WRONG for verdict in verdicts.values()):
-        return ProbeVerdict(Answer.WRONG, reasons)
+    if any(verdict.answer is ProbeAnswer.WRONG for verdict in verdicts.values()):
+        return ProbeVerdict(ProbeAnswer.WRONG, reasons)
     if reasons:
-        return ProbeVerdict(Answer.NO, reasons)
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
     # A missing cluster id may only mean that the request timed out, which proves nothing either way.
     if unknown := [host for host, member in outputs.items() if not member.cluster_id]:
-        return ProbeVerdict(Answer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
+        return ProbeVerdict(ProbeAnswer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
     cluster_ids = {member.cluster_id for member in outputs.values()}
     if len(cluster_ids) > 1:
         reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
-        return ProbeVerdict(Answer.WRONG, dict.fromkeys(outputs, reason))
+        return ProbeVerdict(ProbeAnswer.WRONG, dict.fromkeys(outputs, reason))
     all_healthy = all(reports_healthy(member.health) for member in outputs.values())
     if all_healthy and len({member.members for member in outputs.values()}) > 1:
         mismatches = {
             host: f"the masters list different members: this one lists {len(member.members)}"
             for host, member in outputs.items()
         }
-        return ProbeVerdict(Answer.WRONG, mismatches)
+        return ProbeVerdict(ProbeAnswer.WRONG, mismatches)
     late = {host: verdict.late_reason for host, verdict in verdicts.items() if verdict.late_reason}
     if len(late) == len(outputs):
-        return ProbeVerdict(Answer.WRONG, late)
+        return ProbeVerdict(ProbeAnswer.WRONG, late)
     hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
     cluster_id = cluster_ids.pop()
     # Compare the current hashes too: the hashes at the start do not prove that the members still agree.
@@ -184,20 +186,20 @@ def judge_together(outputs: dict[str, Shown], expected: Restored) -> ProbeVerdic
         host: reason for host, member in outputs.items() if (reason := _pending_reason(member))
     }
     if reasons or comparison.proof is None:
-        return ProbeVerdict(Answer.NO, reasons)
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
     members = {host: verdict.proof or comparison.proof for host, verdict in verdicts.items()}
     return ProbeVerdict(
-        Answer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
+        ProbeAnswer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
     )
 
 
-def _hashes(member: Shown, expected: Restored) -> tuple[HashKv, ...]:
+def _hashes(member: RestoreOutput, expected: RestoredState) -> tuple[HashKv, ...]:
     # If one response is enough, the script sends only one request and prints its response for both fields.
     newest = "" if member.hashkv_now == member.hashkv else member.hashkv_now
     return read_hashes((member.hashkv, expected.revision), (newest, 0), (member.hashkv_round, member.round_revision))
 
 
-def _pending_reason(member: Shown) -> str:
+def _pending_reason(member: RestoreOutput) -> str:
     if member.armed:
         return f"{member.armed.split()[0]} is still in the data volume"
     return "" if reports_healthy(member.health) else "no quorum yet"
@@ -207,5 +209,5 @@ def reports_healthy(health: str) -> bool:
     """Return whether a response from etcd's `/health` says that the member is healthy."""
     try:
         return parse_health(health).healthy
-    except AnswerError:
+    except ResponseError:
         return False

@@ -10,19 +10,24 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.api_calls import ApiResponse, read_answer
+from orchestrator.core.hosts.api_calls import ApiResponse, read_api_response
 from orchestrator.core.text import pluralize, strip_controls, to_int
 from orchestrator.errors import UsageError
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.api_groups import served_as
+from orchestrator.kubernetes.api_groups import api_resource
 from orchestrator.kubernetes.contents import Contents
 
-CLIENT = "unix://client:0"
-API_SERVER = "kube-apiserver"
-TOKEN, KEY, EGRESS, CERTIFICATES = "token.csv", "accounts.pem", "egress.json", "certificates"
+ETCD_CLIENT_URL = "unix://client:0"
+API_SERVER_BINARY = "kube-apiserver"
+TOKEN_FILE, SERVICE_ACCOUNT_KEY_FILE, EGRESS_FILE, CERTIFICATE_DIRECTORY = (
+    "token.csv",
+    "accounts.pem",
+    "egress.json",
+    "certificates",
+)
 """Names in a rehearsal's directory. On a host, templates/host/lib/throwaway_api.sh creates these files."""
-NOWHERE = {
+BLOCKED_EGRESS_CONFIG = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",
     "egressSelections": [
@@ -34,29 +39,29 @@ NOWHERE = {
 }
 """An egress configuration that keeps the API server from reaching the real cluster's webhooks and API servers."""
 _OPTIONS = (
-    f"--etcd-servers={CLIENT}",
+    f"--etcd-servers={ETCD_CLIENT_URL}",
     "--bind-address=127.0.0.1",
     "--advertise-address=192.0.2.1",  # never published; without an address, the API server needs a default route
-    f"--cert-dir={CERTIFICATES}",
-    f"--token-auth-file={TOKEN}",
+    f"--cert-dir={CERTIFICATE_DIRECTORY}",
+    f"--token-auth-file={TOKEN_FILE}",
     "--anonymous-auth=false",
     "--authorization-mode=AlwaysAllow",
     "--service-account-issuer=https://rehearsal",
-    f"--service-account-key-file={KEY}",
-    f"--service-account-signing-key-file={KEY}",
+    f"--service-account-key-file={SERVICE_ACCOUNT_KEY_FILE}",
+    f"--service-account-signing-key-file={SERVICE_ACCOUNT_KEY_FILE}",
     "--service-cluster-ip-range=10.96.0.0/12",
     "--endpoint-reconciler-type=none",
     "--watch-cache=false",
     "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
-    f"--egress-selector-config-file={EGRESS}",
+    f"--egress-selector-config-file={EGRESS_FILE}",
 )
-READY_S = 300.0
+API_READY_TIMEOUT_S = 300.0
 """How long to wait for the API server. It reads all CRDs before it is ready, which takes minutes on a busy machine."""
-MEMORY_BYTES = 512 << 20
+API_MEMORY_BYTES = 512 << 20
 """The memory that an API server without a watch cache needs."""
-PAGE = 500
+LIST_PAGE_SIZE = 500
 """The number of objects to request at a time. kubectl uses the same number."""
-NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+METADATA_ONLY_MEDIA_TYPE = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 """The media type for a list of the objects' metadata only. The API server still reads the whole objects for it."""
 _DELETED_BY_SERVER = frozenset(("/events", "coordination.k8s.io/leases", "apiregistration.k8s.io/apiservices"))
 """Resources whose objects the API server itself deletes: expired ones, and APIs that its version does not have."""
@@ -66,7 +71,7 @@ _START_LINE = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) Kubernete
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ResourceListing:
     """The result of listing one resource.
 
     Attributes:
@@ -120,33 +125,35 @@ def refuse_encrypted(contents: Contents) -> None:
         raise UsageError(f"objects are encrypted with {keys}: name the masters' configuration with --encryption-config")
 
 
-def resources_in(contents: Contents) -> tuple[str, ...]:
+def resources_to_list(contents: Contents) -> tuple[str, ...]:
     """Return the resources that a host must list, as `GROUP/RESOURCE`.
 
     These are the resources in the snapshot, plus namespaces, which every cluster has.
     """
-    names = {"/namespaces", *(served_as(row.resource) for row in contents.objects)}
+    names = {"/namespaces", *(api_resource(row.resource) for row in contents.objects)}
     return tuple(sorted(name for name in names if _RESOURCE.fullmatch(name)))
 
 
-def read_listed(contents: Contents, text: str) -> ApiRehearsal:
+def read_listings(contents: Contents, text: str) -> ApiRehearsal:
     """Parse the file `listed` that ``rehearse/serve.sh`` writes, and compare it with the snapshot.
 
-    Raises AnswerError.
+    Raises ResponseError.
     """
     first, *lines = text.strip().split("\n")
     started = _START_LINE.fullmatch(first)
     if not started:
-        raise AnswerError(f"its list of resources begins with {first[:80]!r}")
+        raise ResponseError(f"its list of resources begins with {first[:80]!r}")
     listings = []
     for line in lines:
         resource, status, number, body = (*line.split(" ", 3), "", "", "")[:4]
-        response = read_answer(to_int(status), body)
+        response = read_api_response(to_int(status), body)
         if response.status != 404 and _RESOURCE.fullmatch(resource):
             listings.append(
-                Listed(resource, to_int(number), "" if response.is_good else strip_controls(response.message))
+                ResourceListing(
+                    resource, to_int(number), "" if response.is_success else strip_controls(response.message)
+                )
             )
-    return judge(contents, listings, started[3], float(started[2]) - float(started[1]))
+    return judge_listings(contents, listings, started[3], float(started[2]) - float(started[1]))
 
 
 def group_versions(groups: ApiResponse) -> Iterator[str]:
@@ -159,7 +166,7 @@ def group_versions(groups: ApiResponse) -> Iterator[str]:
         yield from (f"/apis/{version['groupVersion']}" for version in group["versions"])
 
 
-def lists_of(path: str, resources: ApiResponse) -> Iterator[tuple[str, str]]:
+def listable_resources(path: str, resources: ApiResponse) -> Iterator[tuple[str, str]]:
     """Yield the `GROUP/RESOURCE` name and the URL path of each resource that can be listed in an API version."""
     group = path.split("/")[2] if path.startswith("/apis/") else ""
     for resource in resources.body.get("resources", ()):
@@ -167,12 +174,14 @@ def lists_of(path: str, resources: ApiResponse) -> Iterator[tuple[str, str]]:
             yield f"{group}/{resource['name']}", f"{path}/{resource['name']}"
 
 
-def judge(contents: Contents, listings: Iterable[Listed], version: str, ready_s: float) -> ApiRehearsal:
+def judge_listings(
+    contents: Contents, listings: Iterable[ResourceListing], version: str, ready_s: float
+) -> ApiRehearsal:
     """Compare the objects that the API server listed with the objects in the snapshot."""
     by_resource = {listing.resource: listing for listing in listings}
     expected: Counter[str] = Counter()
     for row in contents.objects:
-        expected[served_as(row.resource)] += row.objects
+        expected[api_resource(row.resource)] += row.objects
     unread = tuple(listing.resource for listing in by_resource.values() if _WEBHOOK_ERROR in listing.fault)
     return ApiRehearsal(
         version=version,
@@ -184,7 +193,7 @@ def judge(contents: Contents, listings: Iterable[Listed], version: str, ready_s:
     )
 
 
-def _faults(expected: Mapping[str, int], by_resource: Mapping[str, Listed]) -> Iterator[str]:
+def _faults(expected: Mapping[str, int], by_resource: Mapping[str, ResourceListing]) -> Iterator[str]:
     for listed in by_resource.values():
         if listed.fault and _WEBHOOK_ERROR not in listed.fault:
             yield f"{listed.resource.removeprefix('/')}: {listed.fault}"

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
+from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-LOG_BYTES = 256 << 20
+WAL_RESERVE_BYTES = 256 << 20
 """The disk space to allow for the WAL: etcd reserves 64 MB for each of its first files."""
 _BASE_TIMEOUT_S, _BYTES_PER_S = 60.0, 10 << 20
 
 
-def within_s(size_bytes: int) -> float:
+def restore_timeout_s(size_bytes: int) -> float:
     """Return how long etcd may take to restore a snapshot of this size. The same limit applies to starting on it."""
     return _BASE_TIMEOUT_S + size_bytes / _BYTES_PER_S
 
@@ -34,7 +34,7 @@ class Rehearsal:
     """
 
     snapshot: SnapshotFacts
-    answer: HashKv
+    served_hash: HashKv
     etcd_version: str
     restore_s: float
     start_s: float
@@ -44,7 +44,7 @@ class Rehearsal:
     @property
     def is_served(self) -> bool:
         """Whether etcd serves exactly the content of the snapshot file."""
-        return (self.answer.revision, self.answer.hash_kv) == (self.snapshot.revision, self.snapshot.hash_kv)
+        return (self.served_hash.revision, self.served_hash.hash_kv) == (self.snapshot.revision, self.snapshot.hash_kv)
 
     @property
     def manual_outage_s(self) -> float:
@@ -75,12 +75,12 @@ _TIMINGS_LINE = re.compile(
 
 
 def read_rehearsal(snapshot: SnapshotFacts, host: str, output: str) -> Rehearsal:
-    """Parse the output of ``rehearse/serve.sh`` on a host. Raises AnswerError."""
+    """Parse the output of ``rehearse/serve.sh`` on a host. Raises ResponseError."""
     lines = ["", *output.strip().split("\n")]  # the padding ensures two lines; any before them are warnings
     timings_line, response = lines[-2:]
     match = _TIMINGS_LINE.fullmatch(timings_line)
     if not match:
-        raise AnswerError(f"the host's output ends with {response[:80]!r}")
+        raise ResponseError(f"the host's output ends with {response[:80]!r}")
     began_s, restored_s, served_s = (float(text) for text in match.groups()[:3])
     return Rehearsal(
         snapshot, parse_hash_kv(response), match[4], restored_s - began_s, served_s - restored_s, host=host

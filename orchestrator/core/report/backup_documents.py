@@ -6,13 +6,13 @@ from typing import Literal
 
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
-from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.model.document import Document
 from orchestrator.frozen import Frozen, HashNumber
 
 
-class Comparison(Frozen):
+class SnapshotComparison(Frozen):
     """The result of comparing the snapshots of all masters.
 
     Attributes:
@@ -50,11 +50,11 @@ class BackupDocument(_TakenDocument):
 
     kind: Literal["backup"] = "backup"
     removed: tuple[str, ...]
-    compared: Comparison | None
-    secrets: Archived | None
+    compared: SnapshotComparison | None
+    secrets: StoredArchive | None
 
 
-class LogOf(Frozen):
+class WalPosition(Frozen):
     """The last entry in a master's WAL, and when the WAL was last written, in seconds since 1970."""
 
     host: str
@@ -74,7 +74,7 @@ class SalvageDocument(_TakenDocument):
 
     kind: Literal["salvage"] = "salvage"
     may_be_missing: str = ""
-    candidates: tuple[LogOf, ...]
+    candidates: tuple[WalPosition, ...]
     silent: dict[str, str]
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
-from orchestrator.core.backups.consistency import SameContent
-from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.consistency import ConsistencyResult
+from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.text import format_size, format_utc, pluralize, printable
 
 
@@ -15,7 +15,7 @@ def backup_lines(
     metadata: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
-    compared: SameContent | None = None,
+    compared: ConsistencyResult | None = None,
 ) -> tuple[tuple[str, str], ...]:
     """Return labelled lines that say what was saved, from which master, and which old backups were removed."""
     snapshot = metadata.snapshot
@@ -33,12 +33,12 @@ def backup_lines(
     if not metadata.has_quorum:
         lines.append(("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes"))
     lines += [("not from", f"{host}: {reason}") for host, reason in failed.items()]
-    lines += [("compared", compared.words)] if compared else []
+    lines += [("compared", compared.description)] if compared else []
     lines += [("removed", name) for name in removed]
     return tuple(lines)
 
 
-def archive_lines(archive: Archived) -> tuple[tuple[str, str], ...]:
+def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:
     """Return labelled lines that say where the secrets archive is stored and which masters' files it contains."""
     files = pluralize(sum(archive.files.values()), "file")
     lines = [("secrets", f"{archive.path} ({format_size(archive.size_bytes)}), {files} of {', '.join(archive.files)}")]
@@ -52,22 +52,22 @@ def backup_rows(backups: Iterable[StoredBackup]) -> tuple[tuple[str, ...], ...]:
 
 
 def _row(backup: StoredBackup) -> tuple[str, ...]:
-    snapshot = backup.facts.snapshot if isinstance(backup.facts, BackupMetadata) else None
+    snapshot = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
     return (
         format_utc(int(backup.taken_at_s)) if backup.taken_at_s else "?",
-        printable(backup.facts.cluster) if backup.facts else "?",
+        printable(backup.metadata.cluster) if backup.metadata else "?",
         str(snapshot.revision) if snapshot else "?",
         f"{snapshot.live_keys:,}" if snapshot else "?",
         format_size(backup.size_bytes),
-        checked_words(backup),
+        describe_backup_checks(backup),
         printable(backup.file),
     )
 
 
-def checked_words(backup: StoredBackup) -> str:
+def describe_backup_checks(backup: StoredBackup) -> str:
     """Describe what was checked when the backup was taken, or why the backup cannot be trusted."""
-    if backup.unreadable:
+    if backup.metadata_error:
         return f"no: {backup.fault}"
     if not backup.good:
-        return "no: its size has changed" if backup.facts else "no facts"
-    return "every page" if isinstance(backup.facts, BackupMetadata) else "sha256"
+        return "no: its size has changed" if backup.metadata else "no facts"
+    return "every page" if isinstance(backup.metadata, BackupMetadata) else "sha256"

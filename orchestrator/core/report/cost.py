@@ -4,28 +4,41 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from orchestrator.core.model.cost import ATTACHMENTS, MASTERS, NODES, VOLUMES, Change, Changes, Cost, ResourceCost
-from orchestrator.core.report.losses import lasting, losses
+from orchestrator.core.model.cost import (
+    ATTACHMENTS,
+    MASTER_LEASES,
+    NODES,
+    VOLUMES,
+    ChangeKind,
+    Changes,
+    Cost,
+    ResourceCost,
+)
+from orchestrator.core.report.losses import durable_resources, summarize_losses
 from orchestrator.core.text import format_duration, pluralize, printable
 
-MARKS = {Change.CREATED: "+", Change.CHANGED: "~", Change.DELETED: "-"}
+CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 _CHANGE_EFFECTS = {
-    Change.CREATED: "created since, and will be deleted",
-    Change.CHANGED: "changed since, and will be reverted",
-    Change.DELETED: "deleted since, and will be restored",
+    ChangeKind.CREATED: "created since, and will be deleted",
+    ChangeKind.CHANGED: "changed since, and will be reverted",
+    ChangeKind.DELETED: "deleted since, and will be restored",
 }
 _OTHER_HISTORY = (
     "the live cluster is not a later state of this snapshot: it has since been restored from another snapshot, or the "
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (VOLUMES, Change.CREATED, "volumes that will have no PersistentVolume (their disks stay)"),
-    (ATTACHMENTS, Change.CREATED, "disks attached since, which nothing will detach (do it at the storage provider)"),
-    (ATTACHMENTS, Change.DELETED, "disks detached since, which count as attached (delete these VolumeAttachments)"),
-    (NODES, Change.CREATED, "nodes that joined since (each registers again when its kubelet restarts)"),
-    (NODES, Change.DELETED, "nodes that left since, and will reappear"),
-    (MASTERS, Change.CREATED, "API servers that joined since"),
-    (MASTERS, Change.DELETED, "API servers that left since, and will be endpoints until their lease ends"),
+    (VOLUMES, ChangeKind.CREATED, "volumes that will have no PersistentVolume (their disks stay)"),
+    (
+        ATTACHMENTS,
+        ChangeKind.CREATED,
+        "disks attached since, which nothing will detach (do it at the storage provider)",
+    ),
+    (ATTACHMENTS, ChangeKind.DELETED, "disks detached since, which count as attached (delete these VolumeAttachments)"),
+    (NODES, ChangeKind.CREATED, "nodes that joined since (each registers again when its kubelet restarts)"),
+    (NODES, ChangeKind.DELETED, "nodes that left since, and will reappear"),
+    (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined since"),
+    (MASTER_LEASES, ChangeKind.DELETED, "API servers that left since, and will be endpoints until their lease ends"),
 )
 
 
@@ -45,39 +58,39 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     lines += [
         ("note", f"{description}: {_format_names(changes)}")
         for resource, change, description in _NOTABLE_CHANGES
-        if (changes := cost.names(resource, change)).total
+        if (changes := cost.changes(resource, change)).total
     ]
-    returning = cost.names(VOLUMES, Change.DELETED)
+    returning = cost.changes(VOLUMES, ChangeKind.DELETED)
     if returning.total:
         shown = Changes(total=returning.total, names=cost.returning_volumes)
         lines.append(("note", f"PersistentVolumes that come back, whose disks may be gone: {_format_names(shown)}"))
-    if cost.compared_with and not lasting(cost):
+    if cost.compared_with and not durable_resources(cost):
         lines.append(("", "nothing was created, changed or deleted since"))
-    if ephemeral_count := losses(cost).passing:
+    if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
         lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
-def change_heading(cost: Cost, change: Change) -> str:
+def change_heading(cost: Cost, change: ChangeKind) -> str:
     """Return the heading for one kind of change, such as `+ 12 objects created since, and will be deleted`."""
-    total = sum(row.of(change).total for row in lasting(cost))
-    return f"{MARKS[change]} {pluralize(total, 'object')} {_CHANGE_EFFECTS[change]}"
+    total = sum(row.changes(change).total for row in durable_resources(cost))
+    return f"{CHANGE_MARKS[change]} {pluralize(total, 'object')} {_CHANGE_EFFECTS[change]}"
 
 
-def change_rows(cost: Cost, change: Change) -> Iterator[tuple[str, str, str]]:
+def change_rows(cost: Cost, change: ChangeKind) -> Iterator[tuple[str, str, str]]:
     """Yield the count, the resource and the first few object names for each durable resource with this change."""
-    for row in lasting(cost):
-        changes = row.of(change)
+    for row in durable_resources(cost):
+        changes = row.changes(change)
         if changes.total:
             yield f"{changes.total:,}", printable(row.resource), printable(_format_names(changes))
 
 
-def every_object(rows: Sequence[ResourceCost], change: Change) -> Iterator[str]:
+def object_change_lines(rows: Sequence[ResourceCost], change: ChangeKind) -> Iterator[str]:
     """Yield a line such as `+ configmaps shop/cart` for each object with this change."""
     for row in rows:
-        for name in row.of(change).names:
-            yield f"{MARKS[change]} {printable(row.resource)} {printable(name)}"
+        for name in row.changes(change).names:
+            yield f"{CHANGE_MARKS[change]} {printable(row.resource)} {printable(name)}"
 
 
 def _format_names(changes: Changes) -> str:

@@ -12,10 +12,10 @@ from orchestrator.core.model.document import Document
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.served import Served
 from orchestrator.core.runs.down import Component
-from orchestrator.core.runs.status import State
+from orchestrator.core.runs.status import ProgressState
 from orchestrator.frozen import Frozen, HashNumber
 
 StillDown = Annotated[
@@ -23,7 +23,7 @@ StillDown = Annotated[
 ]
 
 
-class Expected(Frozen):
+class ExpectedState(Frozen):
     """The values that every restored member must report.
 
     The revision and the HashKV are computed from the snapshot file, and the ids from the cluster token.
@@ -55,7 +55,7 @@ class PlanDocument(Document):
     old_data: dict[str, str]
     lost: tuple[str, ...]
     cost: Cost | None
-    expected: Expected | None
+    expected: ExpectedState | None
     plan: Plan
 
 
@@ -85,10 +85,10 @@ class ResultDocument(Document):
     total_s: float
     members: dict[str, str]
     left_out: tuple[str, ...]
-    expected: Expected | None
+    expected: ExpectedState | None
     proof: dict[str, str]
     evidence: Evidence | None
-    api: Served | None
+    api: ApiCheckResult | None
     old_pods: dict[str, tuple[str, ...]]
     failed_workers: tuple[str, ...]
     old_data: dict[str, str]
@@ -108,7 +108,7 @@ class CheckDocument(Document):
     next: str = Field("", description="The least destructive command that follows from the diagnosis.")
 
 
-class WayOn(Frozen):
+class SuggestedCommand(Frozen):
     """A command that the operator can run next, and what it does."""
 
     command: str
@@ -119,8 +119,8 @@ class PhaseStatus(Frozen):
     """The hosts of a phase, grouped by state. ``reasons`` explains each host whose work has started but is not done."""
 
     phase: PhaseName
-    state: State
-    stand: State = Field(description="Another name of `state`.")
+    state: ProgressState
+    stand: ProgressState = Field(description="Another name of `state`.")
     done: tuple[str, ...]
     running: tuple[str, ...]
     in_doubt: tuple[str, ...]
@@ -147,7 +147,7 @@ class StatusDocument(Document):
     plan_sha256: str
     is_open: bool
     sentence: str
-    ways: tuple[WayOn, ...]
+    ways: tuple[SuggestedCommand, ...]
     undone_by: str
     silent: tuple[str, ...]
     holders: dict[str, Claim]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from orchestrator.core.report.findings import by_words
+from orchestrator.core.report.findings import group_hosts_by_message
 from orchestrator.core.runs.down import Component
 from orchestrator.core.text import join_names
 
@@ -18,7 +18,7 @@ _COMPONENT_NAMES: Mapping[str, str] = {
 
 def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
     """Return one line for each group of hosts on which the same components are down."""
-    groups = by_words((host, _describe_components(components)) for host, components in down.items())
+    groups = group_hosts_by_message((host, _describe_components(components)) for host, components in down.items())
     return tuple(f"{join_names(hosts)}: {description}" for description, hosts in groups.items())
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind
 from orchestrator.core.text import pluralize, printable
-from orchestrator.etcd.keyspace import NEVER
+from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
 Row = tuple[str, ...]
-MOST_RESOURCES = 20
+MAX_RESOURCE_ROWS = 20
 _UNKNOWN = "-"
 _STALE_HEADINGS = {
     StaleKind.NODE: "nodes that have not renewed their lease since the restore; delete one that is gone for good with:",
@@ -19,7 +19,7 @@ _STALE_HEADINGS = {
 }
 
 
-def member_rows(evidence: Evidence, restored: Restored) -> Iterator[Row]:
+def member_rows(evidence: Evidence, restored: RestoredState) -> Iterator[Row]:
     """Yield a header, a row for each member, and a row for the snapshot.
 
     The column `keys` counts the keys at the restored revision.
@@ -35,7 +35,7 @@ def member_rows(evidence: Evidence, restored: Restored) -> Iterator[Row]:
 def _format_number(number: int | None) -> str:
     if number is None:
         return _UNKNOWN
-    return "never" if number == NEVER else str(number)
+    return "never" if number == NEVER_COMPACTED else str(number)
 
 
 def evidence_lines(evidence: Evidence) -> tuple[tuple[str, str], ...]:
@@ -59,10 +59,10 @@ def resource_rows(evidence: Evidence) -> Iterator[Row]:
     changed = sorted((row for row in evidence.resources if not row.is_steady), key=_difference, reverse=True)
     steady = [row for row in evidence.resources if row.is_steady]
     yield "objects", "before", "in the snapshot", "now"
-    for row in changed[:MOST_RESOURCES]:
+    for row in changed[:MAX_RESOURCE_ROWS]:
         before = _UNKNOWN if row.before is None else f"{row.before:,}"
         yield printable(row.resource), before, f"{row.snapshot:,}", f"{row.now:,}"
-    if hidden := changed[MOST_RESOURCES:]:
+    if hidden := changed[MAX_RESOURCE_ROWS:]:
         yield f"{pluralize(len(hidden), 'more resource')} (all with --json)", "", "", ""
     if steady:
         total = f"{sum(row.now for row in steady):,}"

@@ -8,11 +8,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
 
-CLUSTER = "cluster"
+CLUSTER_LABEL = "cluster"
 """The label that replaces the host names if a finding is about the whole cluster."""
 
 
-def by_words(messages: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
+def group_hosts_by_message(messages: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     """Group (host, message) pairs by message. Messages keep the order in which they first appear."""
     hosts: dict[str, list[str]] = {}
     for host, message in messages:
@@ -20,7 +20,9 @@ def by_words(messages: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     return hosts
 
 
-def gathered(findings: Iterable[Finding], rest_is: str = "--json shows all") -> Iterator[tuple[str, Finding]]:
+def group_findings(
+    findings: Iterable[Finding], overflow_hint: str = "--json shows all"
+) -> Iterator[tuple[str, Finding]]:
     """Merge findings that differ only in their host, and yield (host names, finding) pairs.
 
     If a check has many different warnings, only the first few are yielded, followed by a summary that ends with
@@ -35,13 +37,16 @@ def gathered(findings: Iterable[Finding], rest_is: str = "--json shows all") -> 
     for (severity, _), groups in by_check.items():
         shown = groups if severity == Severity.BLOCK else groups[:MAX_LISTED]
         for group in shown:
-            yield join_names([finding.host for finding in group if finding.host] or group[0].hosts) or CLUSTER, group[0]
+            yield (
+                join_names([finding.host for finding in group if finding.host] or group[0].hosts) or CLUSTER_LABEL,
+                group[0],
+            )
         if omitted := [finding for group in groups[len(shown) :] for finding in group]:
-            summary = f"the same on {join_names([finding.host for finding in omitted])}; {rest_is}"
+            summary = f"the same on {join_names([finding.host for finding in omitted])}; {overflow_hint}"
             yield f"{len(omitted):,} more", omitted[0].model_copy(update={"what": summary})
 
 
-def remedy_words(finding: Finding) -> str:
+def format_remedy(finding: Finding) -> str:
     """Return the remedy for a finding, followed by the flag that overrides the finding if there is one."""
     flag = f"--override {finding.name}"
     can_override = finding.severity is Severity.BLOCK and finding.can_override

@@ -19,7 +19,7 @@ FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
 _BAD_EXIT_CODES = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
 
 
-class Verdict(StrEnum):
+class ClusterVerdict(StrEnum):
     """The verdict on one cluster.
 
     `bad` means that something is wrong with the cluster or its backup. `failed` means that the command could not find
@@ -43,7 +43,7 @@ class ClusterResult(Frozen):
 
     cluster: str
     inventory: str
-    verdict: Verdict = Verdict.GOOD
+    verdict: ClusterVerdict = ClusterVerdict.GOOD
     what: str
     age_s: int | None = None
     took_s: float = 0
@@ -59,17 +59,19 @@ class FleetDocument(Document):
     clusters: tuple[ClusterResult, ...]
 
 
-def verdict_of(exit_code: int) -> Verdict:
+def verdict_for_exit_code(exit_code: int) -> ClusterVerdict:
     """Return the verdict on a cluster whose command exited with this code."""
     if not exit_code:
-        return Verdict.GOOD
-    return Verdict.BAD if exit_code in _BAD_EXIT_CODES else Verdict.FAILED
+        return ClusterVerdict.GOOD
+    return ClusterVerdict.BAD if exit_code in _BAD_EXIT_CODES else ClusterVerdict.FAILED
 
 
-def worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ...]:
+def sort_worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ...]:
     """Sort the results for display, so that the clusters that need attention end up next to the prompt."""
     return tuple(
-        sorted(results, key=lambda result: (list(Verdict).index(result.verdict), result.cluster, result.inventory))
+        sorted(
+            results, key=lambda result: (list(ClusterVerdict).index(result.verdict), result.cluster, result.inventory)
+        )
     )
 
 
@@ -85,7 +87,7 @@ def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
 def fleet_footer(results: Sequence[ClusterResult]) -> str:
     """Return the closing line, such as `60 clusters: 58 good, 1 bad, 1 failed`."""
     counts = Counter(result.verdict for result in results)
-    verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in Verdict if counts[verdict])
+    verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in ClusterVerdict if counts[verdict])
     return pluralize(len(results), "cluster") + (f": {verdicts}" if verdicts else "")  # a shard may have no cluster
 
 
@@ -96,14 +98,14 @@ def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:
     """
     name = f"orchestrator fleet {action}"
     counts = Counter(result.verdict for result in results)
-    numbers = {"tests": len(results), "failures": counts[Verdict.BAD], "errors": counts[Verdict.FAILED]}
+    numbers = {"tests": len(results), "failures": counts[ClusterVerdict.BAD], "errors": counts[ClusterVerdict.FAILED]}
     suite = Xml.Element("testsuite", {"name": name} | {key: str(number) for key, number in numbers.items()})
     for result in results:
         case = Xml.SubElement(suite, "testcase", classname=name, name=result.cluster, time=f"{result.took_s:.1f}")
-        if result.verdict is Verdict.GOOD:
+        if result.verdict is ClusterVerdict.GOOD:
             Xml.SubElement(case, "system-out").text = printable(result.what)
         else:
-            kind = "failure" if result.verdict is Verdict.BAD else "error"
+            kind = "failure" if result.verdict is ClusterVerdict.BAD else "error"
             Xml.SubElement(case, kind, message=printable(result.what)).text = printable(result.next)
     Xml.indent(suite)
     return Xml.tostring(suite, encoding="unicode", xml_declaration=True) + "\n"

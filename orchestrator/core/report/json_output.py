@@ -6,47 +6,47 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
-from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
-from orchestrator.core.backups.host_files import Archived
-from orchestrator.core.backups.salvage import Candidate, may_be_missing
+from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.salvage import SalvageCandidate, describe_missing_writes
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.served import Served
 from orchestrator.core.report.backup_documents import (
     BackupDocument,
     BackupListDocument,
     BackupStatusDocument,
-    Comparison,
     ListedBackup,
-    LogOf,
     PutBackDocument,
     SalvageDocument,
     ScheduleDocument,
+    SnapshotComparison,
+    WalPosition,
 )
-from orchestrator.core.report.backups import checked_words
+from orchestrator.core.report.backups import describe_backup_checks
 from orchestrator.core.report.documents import (
     CheckDocument,
     ErrorDocument,
-    Expected,
+    ExpectedState,
     PhaseStatus,
     PlanDocument,
     ResultDocument,
     StatusDocument,
-    WayOn,
+    SuggestedCommand,
 )
 from orchestrator.core.report.down import down_json
-from orchestrator.core.report.outlook import Outlook
-from orchestrator.core.report.plan import kept_paths, restarted_workers
-from orchestrator.core.report.result import hosts_file_kept
-from orchestrator.core.runs.markers import Records
+from orchestrator.core.report.plan import old_data_paths, restarted_workers
+from orchestrator.core.report.result import masters_keeping_hosts_entries
+from orchestrator.core.report.run_status import StatusSummary
+from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.status import PhaseState, State, phase_states
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import format_utc
 from orchestrator.errors import OrchestratorError
 
@@ -61,7 +61,7 @@ def plan_json(plan: Plan, rows: Sequence[ResourceCost] = ()) -> PlanDocument:
         members=len(plan.masters) if plan.snapshot else 0,
         workers_to_restart=len(restarted_workers(plan)),
         point_of_no_return=no_return and no_return.name,
-        old_data=kept_paths(plan),
+        old_data=old_data_paths(plan),
         lost=plan.lost,
         cost=plan.cost and plan.cost.model_copy(update={"resources": tuple(rows)}),
         expected=_expected_state(plan),
@@ -71,11 +71,11 @@ def plan_json(plan: Plan, rows: Sequence[ResourceCost] = ()) -> PlanDocument:
 
 def result_json(
     plan: Plan,
-    result: Result,
+    result: RunResult,
     total_s: float,
     evidence: Evidence | None = None,
-    served: Served | None = None,
-    page: str = "",
+    served: ApiCheckResult | None = None,
+    report_path: str = "",
 ) -> ResultDocument:
     """Build the document for the result of a run. ``report_path`` is the path of the run's HTML report."""
     return ResultDocument(
@@ -95,29 +95,29 @@ def result_json(
         api=served,
         old_pods=dict(result.old_pods),
         failed_workers=result.failed_workers,
-        old_data=kept_paths(plan),
-        hosts_file_kept=tuple(hosts_file_kept(plan)),
-        report=page,
+        old_data=old_data_paths(plan),
+        hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
+        report=report_path,
         down=down_json(result.down),
     )
 
 
 def check_json(
-    findings: Sequence[Finding], hosts: Sequence[str] = (), diagnosis: str = "", following: str = ""
+    findings: Sequence[Finding], hosts: Sequence[str] = (), diagnosis: str = "", next_command: str = ""
 ) -> CheckDocument:
     """Build the document for the findings of a check on these hosts."""
     is_ok = all(finding.severity is not Severity.BLOCK for finding in findings)
-    return CheckDocument(ok=is_ok, hosts=tuple(hosts), findings=tuple(findings), diagnosis=diagnosis, next=following)
+    return CheckDocument(ok=is_ok, hosts=tuple(hosts), findings=tuple(findings), diagnosis=diagnosis, next=next_command)
 
 
 def status_json(
     plan: Plan,
-    records: Records,
+    records: RecordsByHost,
     claims: Mapping[str, Claim],
-    summary: Outlook,
+    summary: StatusSummary,
     history: Iterable[Mapping[str, Any]] = (),
     undone_by: str = "",
-    silent: Sequence[str] = (),
+    unreachable: Sequence[str] = (),
 ) -> StatusDocument:
     """Build the document for the status of a run. ``history`` is this laptop's journal."""
     return StatusDocument(
@@ -126,9 +126,11 @@ def status_json(
         plan_sha256=plan.sha256,
         is_open=summary.is_open,
         sentence=summary.sentence,
-        ways=tuple(WayOn(command=choice.command.words[0], meaning=choice.meaning) for choice in summary.ways),
+        ways=tuple(
+            SuggestedCommand(command=choice.command.words[0], meaning=choice.meaning) for choice in summary.choices
+        ),
         undone_by=undone_by,
-        silent=tuple(silent),
+        silent=tuple(unreachable),
         holders=dict(claims),
         phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, records)),
         history=tuple(dict(event) for event in history),
@@ -141,10 +143,10 @@ def _phase_status(phase_state: PhaseState) -> PhaseStatus:
         phase=phase_state.phase.name,
         state=phase_state.state,
         stand=phase_state.state,
-        done=phase_state.hosts[State.DONE],
-        running=phase_state.hosts[State.RUNNING],
-        in_doubt=phase_state.hosts[State.DOUBT],
-        left=phase_state.hosts[State.LEFT],
+        done=phase_state.hosts[ProgressState.DONE],
+        running=phase_state.hosts[ProgressState.RUNNING],
+        in_doubt=phase_state.hosts[ProgressState.DOUBT],
+        left=phase_state.hosts[ProgressState.LEFT],
         reasons=dict(phase_state.reasons),
     )
 
@@ -152,23 +154,25 @@ def _phase_status(phase_state: PhaseState) -> PhaseStatus:
 def salvage_json(
     path: str,
     metadata: BackupMetadata,
-    candidates: Sequence[Candidate],
+    candidates: Sequence[SalvageCandidate],
     failed: Mapping[str, str],
-    silent: Mapping[str, str],
+    unreachable: Mapping[str, str],
 ) -> SalvageDocument:
     """Build the document for a salvaged snapshot."""
     positions = tuple(
-        LogOf(host=candidate.host, term=candidate.end.term, index=candidate.end.index, written_s=candidate.written_s)
+        WalPosition(
+            host=candidate.host, term=candidate.end.term, index=candidate.end.index, written_s=candidate.written_s
+        )
         for candidate in candidates
     )
-    missing = may_be_missing(metadata) if metadata.host in failed else ""
+    missing = describe_missing_writes(metadata) if metadata.host in failed else ""
     return SalvageDocument(
         may_be_missing=missing,
         path=path,
         facts=metadata,
         failed=dict(failed),
         candidates=positions,
-        silent=dict(silent),
+        silent=dict(unreachable),
     )
 
 
@@ -177,11 +181,11 @@ def backup_json(
     metadata: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
-    compared: SameContent | None = None,
-    secrets: Archived | None = None,
+    compared: ConsistencyResult | None = None,
+    secrets: StoredArchive | None = None,
 ) -> BackupDocument:
     """Build the document for a new backup."""
-    comparison = compared and Comparison(
+    comparison = compared and SnapshotComparison(
         revision=compared.revision,
         equal=compared.equal,
         differing=dict(compared.differing),
@@ -204,18 +208,18 @@ def backup_list_json(location: str, backups: Iterable[StoredBackup]) -> BackupLi
 
 
 def _backup_entry(backup: StoredBackup) -> ListedBackup:
-    snapshot = backup.facts.snapshot if isinstance(backup.facts, BackupMetadata) else None
+    snapshot = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
     return ListedBackup(
         name=backup.name,
         file=backup.file,
         taken_at_utc=format_utc(int(backup.taken_at_s)) if backup.taken_at_s else None,
-        cluster=backup.facts.cluster if backup.facts else None,
+        cluster=backup.metadata.cluster if backup.metadata else None,
         revision=snapshot.revision if snapshot else None,
         keys=snapshot.live_keys if snapshot else None,
         hash_kv=snapshot.hash_kv if snapshot else None,
         size_bytes=backup.size_bytes,
         good=backup.good,
-        checked=checked_words(backup),
+        checked=describe_backup_checks(backup),
     )
 
 
@@ -230,28 +234,28 @@ def put_back_json(states: Mapping[str, Mapping[str, FileState]], not_archived: S
     return PutBackDocument(masters=masters, without=tuple(not_archived))
 
 
-def backup_status_json(master_statuses: Iterable[BackupStatus], silent: Mapping[str, str]) -> BackupStatusDocument:
+def backup_status_json(master_statuses: Iterable[BackupStatus], unreachable: Mapping[str, str]) -> BackupStatusDocument:
     """Build the document for the status of each master's scheduled backups."""
-    return BackupStatusDocument(masters=tuple(master_statuses), silent=dict(silent))
+    return BackupStatusDocument(masters=tuple(master_statuses), silent=dict(unreachable))
 
 
-def error_json(error: OrchestratorError, following: str = "", log: str = "") -> ErrorDocument:
+def error_json(error: OrchestratorError, next_command: str = "", log: str = "") -> ErrorDocument:
     """Build the document for a failure. ``log`` is the path of the debug log."""
     return ErrorDocument(
         error=error.message,
         details=error.details,
-        next=following,
+        next=next_command,
         log=log,
         exit_code=error.exit_code,
         down=down_json(error.down),
     )
 
 
-def _expected_state(plan: Plan) -> Expected | None:
+def _expected_state(plan: Plan) -> ExpectedState | None:
     if plan.restored is None:
         return None
     ids = plan.predicted_ids
-    return Expected(
+    return ExpectedState(
         revision=plan.restored.revision,
         hash_kv=plan.restored.hash_kv,
         cluster_id=ids.cluster,

@@ -7,16 +7,16 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import unified_diff
 from typing import Literal
 
-from orchestrator.core.model.cost import Change, ResourceCost
+from orchestrator.core.model.cost import ChangeKind, ResourceCost
 from orchestrator.core.model.document import Document
 from orchestrator.core.objects.differences import FieldChange
-from orchestrator.core.report.cost import MARKS
+from orchestrator.core.report.cost import CHANGE_MARKS
 from orchestrator.core.text import printable, strip_controls
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.fields import encryption_of
+from orchestrator.kubernetes.fields import encryption_key
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.schema import UnknownField
-from orchestrator.kubernetes.store import Stored
+from orchestrator.kubernetes.store import StoredObject
 
 
 class ResourceEntry(Frozen):
@@ -80,15 +80,15 @@ def count_rows(counts: Mapping[tuple[str, str], int], namespace: str = "") -> It
             yield resource, row_namespace or "-", f"{count:,}"
 
 
-def object_rows(objects: Iterable[Stored]) -> Iterator[tuple[str, ...]]:
+def object_rows(objects: Iterable[StoredObject]) -> Iterator[tuple[str, ...]]:
     """Yield a header and a row for each object, with its last revision and the key that encrypts it at rest."""
     yield "object", "namespace", "revision", "encrypted"
     for stored in objects:
-        key = printable(" ".join(encryption_of(stored.value) or "-"))
+        key = printable(" ".join(encryption_key(stored.value) or "-"))
         yield f"{stored.key.resource}/{stored.key.name}", stored.key.namespace or "-", str(stored.revision), key
 
 
-def unknown_comments(fields: Iterable[UnknownField]) -> str:
+def unknown_field_comments(fields: Iterable[UnknownField]) -> str:
     """Format the fields of a newer Kubernetes version as YAML comments.
 
     Their names are unknown, so no API server would accept them. The comments preserve their values for the reader.
@@ -106,10 +106,10 @@ def counts_json(counts: Mapping[tuple[str, str], int], namespace: str = "") -> R
     return ResourcesDocument(resources=tuple(rows))
 
 
-def objects_json(objects: Iterable[Stored]) -> ObjectsDocument:
+def objects_json(objects: Iterable[StoredObject]) -> ObjectsDocument:
     """Build the document that lists the objects, each with the revision at which it was last written."""
     rows = (
-        ObjectEntry(**stored.key._asdict(), revision=stored.revision, is_encrypted=bool(encryption_of(stored.value)))
+        ObjectEntry(**stored.key._asdict(), revision=stored.revision, is_encrypted=bool(encryption_key(stored.value)))
         for stored in objects
     )
     return ObjectsDocument(objects=tuple(rows))
@@ -121,11 +121,11 @@ def change_lines(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] 
         (entry.resource, ObjectKey(entry.resource, entry.namespace, entry.name).full_name): entry for entry in changed
     }
     for row in rows:
-        for change, mark in MARKS.items():
+        for change, mark in CHANGE_MARKS.items():
             prefix = f"{mark} {printable(row.resource)} "
-            for name in row.of(change).names:
+            for name in row.changes(change).names:
                 yield prefix + printable(name)
-                if change is Change.CHANGED and (details := details_by_name.get((row.resource, name))):
+                if change is ChangeKind.CHANGED and (details := details_by_name.get((row.resource, name))):
                     yield from _field_lines(details)
 
 

@@ -11,18 +11,18 @@ from itertools import pairwise
 
 from jinja2 import DictLoader, Environment, StrictUndefined, Template
 
-from orchestrator.core.model.step_name import phase_of
+from orchestrator.core.model.step_name import step_phase
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.rehearsal import rehearsal_lines
-from orchestrator.core.report.run_report import Report, phase_rows
+from orchestrator.core.report.run_report import RunReport, phase_rows
 from orchestrator.core.text import format_duration, format_utc
 
-HTML, MARKDOWN = "report/report.html", "report/report.md"
-MOST_HOSTS = 60
+HTML_TEMPLATE, MARKDOWN_TEMPLATE = "report/report.html", "report/report.md"
+MAX_TIMELINE_HOSTS = 60
 """The most hosts that the timeline shows. Nobody reads a page with 200 workers, and it takes 300 kB."""
-IDLE_S = 60.0
+MAX_IDLE_S = 60.0
 """Longer idle periods are drawn with this length, because a run may be resumed a day later."""
-WIDTH = 1000.0
+TIMELINE_WIDTH = 1000.0
 _PHASE_CLASSES = {
     **dict.fromkeys(("claim", "safeguard", "stage", "resolve"), "prepare"),
     **dict.fromkeys(("stop", "down"), "stop"),
@@ -34,7 +34,7 @@ _PHASE_CLASSES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Bar:
+class TimelineBar:
     """One bar in a timeline.
 
     Attributes:
@@ -51,32 +51,32 @@ class Bar:
 
 
 @dataclass(frozen=True, slots=True)
-class Scale:
+class TimeScale:
     """A time axis on which long idle periods are shortened. ``points`` are pairs of a timestamp and its offset."""
 
     points: tuple[tuple[float, float], ...]
 
-    def place(self, moment_s: float) -> float:
+    def position(self, moment_s: float) -> float:
         """Return the position of a timestamp, from 0 to ``TIMELINE_WIDTH``."""
         length = self.points[-1][1] or 1.0
         for (left_s, left), (right_s, right) in pairwise(self.points):
             if moment_s <= right_s:
                 fraction = max(0.0, moment_s - left_s) / ((right_s - left_s) or 1.0)
-                return (left + fraction * (right - left)) / length * WIDTH
-        return WIDTH
+                return (left + fraction * (right - left)) / length * TIMELINE_WIDTH
+        return TIMELINE_WIDTH
 
 
-def scale_of(moments: Iterable[float]) -> Scale:
+def build_scale(moments: Iterable[float]) -> TimeScale:
     """Build a time axis that covers all these timestamps."""
     offset, points, previous_s = 0.0, [], None
     for moment_s in sorted(moments):
-        offset += min(moment_s - previous_s, IDLE_S) if previous_s is not None else 0.0
+        offset += min(moment_s - previous_s, MAX_IDLE_S) if previous_s is not None else 0.0
         points.append((moment_s, offset))
         previous_s = moment_s
-    return Scale(tuple(points) or ((0.0, 0.0),))
+    return TimeScale(tuple(points) or ((0.0, 0.0),))
 
 
-def timeline(report: Report) -> tuple[Scale, dict[str, tuple[Bar, ...]]]:
+def build_timeline(report: RunReport) -> tuple[TimeScale, dict[str, tuple[TimelineBar, ...]]]:
     """Return the time axis and each host's bars, in the order of the hosts.
 
     If it is unknown when a step ended, its bar extends to the end of its attempt.
@@ -85,31 +85,33 @@ def timeline(report: Report) -> tuple[Scale, dict[str, tuple[Bar, ...]]]:
     moments = [step.began_s for step in report.steps] + [step.ended_s for step in report.steps if step.ended_s]
     moments += [attempt.began_s for attempt in report.attempts]
     moments += [attempt.ended_s for attempt in report.attempts if attempt.ended_s]
-    scale = scale_of(moments)
-    bars: dict[str, list[Bar]] = {host: [] for host in report.hosts[:MOST_HOSTS]}
+    scale = build_scale(moments)
+    bars: dict[str, list[TimelineBar]] = {host: [] for host in report.hosts[:MAX_TIMELINE_HOSTS]}
     for step in report.steps:
         if step.host in bars:
             ended_s = step.ended_s or attempt_ends.get(step.attempt) or step.began_s
-            x = scale.place(step.began_s)
-            kind = _PHASE_CLASSES.get(phase_of(step.step) or "", "prepare") if step.ok else "failed"
+            x = scale.position(step.began_s)
+            kind = _PHASE_CLASSES.get(step_phase(step.step) or "", "prepare") if step.ok else "failed"
             failure = "" if step.ok else f": {step.reason or 'did not finish'}"
             label = f"{step.step} {format_duration(ended_s - step.began_s)}{failure}"
-            bars[step.host].append(Bar(round(x, 1), round(max(scale.place(ended_s) - x, 1.5), 1), kind, label))
+            bars[step.host].append(
+                TimelineBar(round(x, 1), round(max(scale.position(ended_s) - x, 1.5), 1), kind, label)
+            )
     return scale, {host: tuple(host_bars) for host, host_bars in bars.items()}
 
 
-def _outage_bar(report: Report, scale: Scale) -> Bar | None:
+def _outage_bar(report: RunReport, scale: TimeScale) -> TimelineBar | None:
     if report.outage_began_s is None:
         return None
-    x = scale.place(report.outage_began_s)
-    end = WIDTH if report.outage_ended_s is None else scale.place(report.outage_ended_s)
-    return Bar(round(x, 1), round(max(end - x, 1.5), 1), "outage", "outage")
+    x = scale.position(report.outage_began_s)
+    end = TIMELINE_WIDTH if report.outage_ended_s is None else scale.position(report.outage_ended_s)
+    return TimelineBar(round(x, 1), round(max(end - x, 1.5), 1), "outage", "outage")
 
 
-def _ticks(report: Report, scale: Scale) -> Iterator[tuple[float, str]]:
+def _ticks(report: RunReport, scale: TimeScale) -> Iterator[tuple[float, str]]:
     """Yield the start of each attempt as a position in percent and a time of day."""
     for attempt in report.attempts:
-        yield round(scale.place(attempt.began_s) / WIDTH * 100, 1), format_utc(attempt.began_s)[11:19]
+        yield round(scale.position(attempt.began_s) / TIMELINE_WIDTH * 100, 1), format_utc(attempt.began_s)[11:19]
 
 
 def _load_template(templates: Mapping[str, str], name: str) -> Template:
@@ -124,9 +126,9 @@ def _load_template(templates: Mapping[str, str], name: str) -> Template:
     return environment.get_template(name)
 
 
-def page(templates: Mapping[str, str], name: str, report: Report) -> str:
+def render_report(templates: Mapping[str, str], name: str, report: RunReport) -> str:
     """Render a run's report with the template ``name``, which is ``HTML_TEMPLATE`` or ``MARKDOWN_TEMPLATE``."""
-    scale, bars = timeline(report)
+    scale, bars = build_timeline(report)
     return _load_template(templates, name).render(
         report=report,
         bars=bars,
@@ -137,8 +139,8 @@ def page(templates: Mapping[str, str], name: str, report: Report) -> str:
     )
 
 
-def rehearsal_page(
-    templates: Mapping[str, str], name: str, address: str, rehearsal: Rehearsal, about: Mapping[str, str]
+def render_rehearsal(
+    templates: Mapping[str, str], name: str, address: str, rehearsal: Rehearsal, extra_lines: Mapping[str, str]
 ) -> str:
     """Render the report for the rehearsal of the snapshot at ``address``.
 
@@ -149,18 +151,18 @@ def rehearsal_page(
         address=address,
         is_good=rehearsal.is_good,
         verdict=verdict,
-        lines=[*lines, ("sha256", rehearsal.snapshot.sha256), *about.items()],
+        lines=[*lines, ("sha256", rehearsal.snapshot.sha256), *extra_lines.items()],
         bars=_rehearsal_bars(rehearsal),
     )
 
 
-def _rehearsal_bars(rehearsal: Rehearsal) -> Iterator[Bar]:
+def _rehearsal_bars(rehearsal: Rehearsal) -> Iterator[TimelineBar]:
     phases = [("data", "restore", rehearsal.restore_s), ("start", "etcd", rehearsal.start_s)]
     phases += [("after", "API server", rehearsal.api.ready_s)] if rehearsal.api else []
     x, total_s = 0.0, sum(seconds for _, _, seconds in phases) or 1.0
     for kind, name, seconds in phases:
-        width = seconds / total_s * WIDTH
-        yield Bar(round(x, 1), round(width, 1), kind, f"{name}, {format_duration(seconds)}")
+        width = seconds / total_s * TIMELINE_WIDTH
+        yield TimelineBar(round(x, 1), round(width, 1), kind, f"{name}, {format_duration(seconds)}")
         x += width
 
 

@@ -11,19 +11,19 @@ from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.report.losses import all_lost
+from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable, shell_line
 
-FOUR_PARTS = (
+BACKUP_SCOPE_NOTE = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
     "volumes. This restores one of them, the content of etcd."
 )
-NO_BUMP = "The restore does not bump the revision, so watchers remember a newer revision than the cluster has."
-MOST_VOLUMES = 10
+NO_BUMP_NOTE = "The restore does not bump the revision, so watchers remember a newer revision than the cluster has."
+MAX_LISTED_VOLUMES = 10
 """The most persistent volumes that are listed by name when a plan is shown."""
-NO_RETURN = "point of no return"
-AFTER_NO_RETURN = (
+NO_RETURN_LABEL = "point of no return"
+NO_RETURN_NOTE = (
     "Until here the run can be aborted. From here on the cluster runs on the snapshot; `rollback` puts back the "
     "old data that each master keeps."
 )
@@ -36,7 +36,7 @@ Lines = tuple[tuple[str, str], ...]
 # --- The plan -------------------------------------------------------------------------------------------
 
 
-TITLES = {
+PLAN_TITLES = {
     "restore": "Restore etcd on",
     "workers": "Restart the workers of",
     "join": "Let one etcd member join",
@@ -50,13 +50,13 @@ TITLES = {
 """The title for each kind of plan. The cluster's name is appended to it."""
 
 
-def subject(plan: Plan) -> Lines:
+def subject_lines(plan: Plan) -> Lines:
     """Return the lines that name the plan's cluster, hosts and snapshot."""
     inventory = plan.inventory
     strategy = f", {plan.strategy} strategy" if plan.snapshot else ""
     lines = [
         ("cluster", f"{inventory.cluster} ({inventory.distribution}){strategy}"),
-        ("masters", masters_words(plan)),
+        ("masters", describe_masters(plan)),
         ("workers", _describe_workers(plan)),
     ]
     if snapshot := plan.snapshot:
@@ -73,7 +73,7 @@ def _describe_workers(plan: Plan) -> str:
     return names or "none in the inventory"
 
 
-def summary(plan: Plan) -> Lines:
+def summary_lines(plan: Plan) -> Lines:
     """Return the lines that say how long the run takes, what is lost, and until when it can be aborted."""
     lines = [("time", _describe_time(plan)), *lost_lines(plan)]
     if plan.snapshot and (phase := point_of_no_return(plan)):
@@ -85,7 +85,7 @@ def _describe_undo(plan: Plan, no_return: Phase) -> str:
     abort = (
         "no `abort` once a service is stopped"
         if plan.undoes
-        else f"`abort` until {heading(plan, no_return)}, the {NO_RETURN}"
+        else f"`abort` until {phase_heading(plan, no_return)}, the {NO_RETURN_LABEL}"
     )
     if plan.had_quorum:
         return f"{abort}; then `rollback`, which puts back the old data"
@@ -102,10 +102,10 @@ def _describe_time(plan: Plan) -> str:
 
 def lost_lines(plan: Plan) -> Lines:
     """Return a line for each loss that the plan causes. Only the first line has a label."""
-    return tuple(("" if number else "lost", text) for number, text in enumerate(all_lost(plan)))
+    return tuple(("" if number else "lost", text) for number, text in enumerate(describe_losses(plan)))
 
 
-def identity(plan: Plan) -> Lines:
+def identity_lines(plan: Plan) -> Lines:
     """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be proven."""
     lines = [
         ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
@@ -155,7 +155,7 @@ def _id_lines(plan: Plan) -> Lines:
     return (("ids", f"cluster {ids.cluster}, {members}, with the token {token}"),)
 
 
-def masters_words(plan: Plan) -> str:
+def describe_masters(plan: Plan) -> str:
     """List the masters, each with the name of its etcd member, followed by the masters that are left out."""
     members = {master.host: f" ({master.member})" for master in plan.facts}
     left_out = [host.name for host in plan.inventory.left_out]
@@ -163,12 +163,12 @@ def masters_words(plan: Plan) -> str:
     return join_names([f"{name}{members.get(name, '')}" for name in plan.masters]) + without
 
 
-def heading(plan: Plan, phase: Phase) -> str:
+def phase_heading(plan: Plan, phase: Phase) -> str:
     """Return the heading of a phase, such as `5/12 stop`."""
     return f"{plan.phases.index(phase) + 1}/{len(plan.phases)} {phase.name}"
 
 
-def hosts_words(plan: Plan, hosts: Sequence[str]) -> str:
+def describe_hosts(plan: Plan, hosts: Sequence[str]) -> str:
     """Return `all masters` or `all workers` if the hosts are exactly that group, and otherwise their names."""
     workers = tuple(host.name for host in plan.inventory.workers)
     for group, label in ((plan.masters, "all masters"), (workers, "all workers")):
@@ -177,7 +177,7 @@ def hosts_words(plan: Plan, hosts: Sequence[str]) -> str:
     return join_names(hosts)
 
 
-def kept_paths(plan: Plan) -> dict[str, str]:
+def old_data_paths(plan: Plan) -> dict[str, str]:
     """Return the path at which each master keeps its old data.
 
     The paths are taken from the scripts of the `keep` phase. A member that joins may have no old data. For a rollback,
@@ -191,15 +191,15 @@ def kept_paths(plan: Plan) -> dict[str, str]:
     return {step.host: str(step.act.values["kept"]) for step in steps if isinstance(step.act, Script)}
 
 
-def kept_words(plan: Plan) -> str:
+def describe_old_data(plan: Plan) -> str:
     """Say where the old data is kept. Masters that use the same path are listed together."""
     by_path: dict[str, list[str]] = {}
-    for host, path in kept_paths(plan).items():
+    for host, path in old_data_paths(plan).items():
         by_path.setdefault(path, []).append(host)
-    return "; ".join(f"{path} on {hosts_words(plan, hosts)}" for path, hosts in by_path.items())
+    return "; ".join(f"{path} on {describe_hosts(plan, hosts)}" for path, hosts in by_path.items())
 
 
-def consequences(plan: Plan, *, brief: bool = False) -> Lines:
+def consequence_lines(plan: Plan, *, brief: bool = False) -> Lines:
     """Return the lines that say what is not restored, what must be restarted, and where the old data is kept.
 
     With ``brief``, the explanations are omitted.
@@ -207,11 +207,11 @@ def consequences(plan: Plan, *, brief: bool = False) -> Lines:
     lines = list[tuple[str, str]]()
     if plan.snapshot:
         lines += [("not restored", _describe_volume_policy(plan)), *_volume_lines(plan)]
-        lines += [] if brief else [("", FOUR_PARTS)]
+        lines += [] if brief else [("", BACKUP_SCOPE_NOTE)]
         lines += [("to restart", _describe_restarts(plan))]
-        lines += [] if brief or plan.bump else [("", NO_BUMP)]
+        lines += [] if brief or plan.bump else [("", NO_BUMP_NOTE)]
     lines += reboot_lines(plan)
-    if old_data := kept_words(plan):
+    if old_data := describe_old_data(plan):
         lines.append(("old data kept", old_data))
     return tuple((label, printable(text)) for label, text in lines)
 
@@ -236,9 +236,9 @@ def _volume_lines(plan: Plan) -> Lines:
         f"{volume.name} ({volume.driver} {volume.handle}{f', for {volume.claim}' if volume.claim else ''})"
         for volume in volumes
     ]
-    more = f" and {len(shown) - MOST_VOLUMES:,} more" if len(shown) > MOST_VOLUMES else ""
+    more = f" and {len(shown) - MAX_LISTED_VOLUMES:,} more" if len(shown) > MAX_LISTED_VOLUMES else ""
     total = pluralize(len(volumes), "persistent volume")
-    return (("", f"the snapshot has {total}: {', '.join(shown[:MOST_VOLUMES])}{more}"),)
+    return (("", f"the snapshot has {total}: {', '.join(shown[:MAX_LISTED_VOLUMES])}{more}"),)
 
 
 def restarted_workers(plan: Plan) -> tuple[str, ...]:
@@ -281,7 +281,7 @@ def _describe_restarts(plan: Plan) -> str:
     )
 
 
-def footer(plan: Plan) -> str:
+def plan_footer(plan: Plan) -> str:
     """Return the closing line, such as `Plan: 3 members to restore, 2 workers to restart, 1.2 GiB to send.`."""
     phase = plan.phase(PhaseName.WORKERS)
     parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []

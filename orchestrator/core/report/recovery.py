@@ -10,8 +10,8 @@ from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.document import Document
-from orchestrator.core.objects.names import kubectl_name, kubectl_resource
-from orchestrator.core.objects.recovery import NAMESPACES, Item, Outcome, Recovery, RecoveryAction
+from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
+from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.text import pluralize, truncate_list
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import ObjectKey
@@ -71,51 +71,54 @@ _ACTION_LINES = {
     RecoveryAction.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
     RecoveryAction.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
     RecoveryAction.SAME: ("unchanged", "{}"),
-    RecoveryAction.IN_THE_WAY: ("conflict", "{}, not recovered"),
+    RecoveryAction.CONFLICT: ("conflict", "{}, not recovered"),
     RecoveryAction.UNREADABLE: ("unreadable", "{}, not recovered"),
-    RecoveryAction.ENDED: ("left out", "{}, finished: would run again"),
+    RecoveryAction.FINISHED: ("left out", "{}, finished: would run again"),
     RecoveryAction.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
-    RecoveryAction.MADE_AGAIN: ("left out", "{}, recreated by the cluster"),
+    RecoveryAction.RECREATED_BY_CONTROLLER: ("left out", "{}, recreated by the cluster"),
 }
 
 
-def recovery_lines(snapshot: str, cluster: str, recovery: Recovery) -> Iterator[tuple[str, str]]:
+def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say what the recovery will do with each object."""
     yield "from", snapshot
     yield "into", cluster
     if recovery.cluster_check:
         yield "", recovery.cluster_check
     for action, (label, template) in _ACTION_LINES.items():
-        items = [item for item in recovery.items if item.fate is action]
+        items = [item for item in recovery.items if item.action is action]
         if items:
             yield label, template.format(pluralize(len(items), "object"))
-            listed = [item for item in items if item.why or action is not RecoveryAction.SAME]
+            listed = [item for item in items if item.reason or action is not RecoveryAction.SAME]
             yield from (("", line) for line in _item_lines(listed))
-    yield from _changed_field_lines([item for item in recovery.items if item.fate is RecoveryAction.CREATE])
-    if recovery.missing:
-        yield "missing", f"{pluralize(len(recovery.missing), 'cluster-wide object')}, not recovered by this command"
-        needed = {key: f"for {kubectl_name(dependent)}" for key, dependent in recovery.missing.items()}
+    yield from _changed_field_lines([item for item in recovery.items if item.action is RecoveryAction.CREATE])
+    if recovery.missing_dependencies:
+        yield (
+            "missing",
+            f"{pluralize(len(recovery.missing_dependencies), 'cluster-wide object')}, not recovered by this command",
+        )
+        needed = {key: f"for {kubectl_name(dependent)}" for key, dependent in recovery.missing_dependencies.items()}
         yield from (("", line) for line in truncate_list(tuple(_reason_lines(needed))))
-    yield from _unknown_field_lines(recovery.unknown)
-    if recovery.refused:
-        yield "refused", f"the API server would refuse {pluralize(len(recovery.refused), 'object')}"
-        yield from (("", line) for line in truncate_list(tuple(_reason_lines(recovery.refused))))
+    yield from _unknown_field_lines(recovery.unknown_fields)
+    if recovery.rejections:
+        yield "refused", f"the API server would refuse {pluralize(len(recovery.rejections), 'object')}"
+        yield from (("", line) for line in truncate_list(tuple(_reason_lines(recovery.rejections))))
 
 
-def _changed_field_lines(created: Sequence[Item]) -> Iterator[tuple[str, str]]:
+def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str, str]]:
     """Yield lines that say how the created objects will differ from their originals, by resource."""
     if created:
         yield "changes", "created objects get a new UID, creation time and status"
     for resource, group in groupby(created, key=lambda item: kubectl_resource(item.key)):
-        if paths := sorted({path for item in group for path in item.changed}):
+        if paths := sorted({path for item in group for path in item.changed_fields}):
             yield "", f"{resource}: {', '.join(paths)}"
 
 
-def following_words(recovery: Recovery) -> Iterator[tuple[str, tuple[str, ...]]]:
+def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield a description of anything else that the operator may want to recover, with the arguments to do so."""
-    if recovery.missing:
-        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing)
-    for resource in recovery.instances:
+    if recovery.missing_dependencies:
+        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
+    for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", (resource,)
     if all(item.key.resource == NAMESPACES for item in recovery.items):
         yield "what is in the namespace", tuple(word for item in recovery.items for word in ("-n", item.key.name))
@@ -128,14 +131,14 @@ def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterat
         yield from (("", line) for line in truncate_list(tuple(_reason_lines(fields))))
 
 
-def _item_lines(items: Sequence[Item]) -> Iterator[str]:
+def _item_lines(items: Sequence[RecoveryItem]) -> Iterator[str]:
     """Yield a line of names for each resource, and a separate line for each object that has a reason."""
     for resource, group in groupby(items, key=lambda item: kubectl_resource(item.key)):
         resource_items = tuple(group)
-        if names := [item.key.full_name for item in resource_items if not item.why]:
+        if names := [item.key.full_name for item in resource_items if not item.reason]:
             yield f"{resource} {', '.join(truncate_list(names))}"
         yield from truncate_list(
-            [f"{resource} {item.key.full_name}: {item.why}" for item in resource_items if item.why]
+            [f"{resource} {item.key.full_name}: {item.reason}" for item in resource_items if item.reason]
         )
 
 
@@ -143,41 +146,43 @@ def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
     yield from (f"{kubectl_name(key)}: {reason}" for key, reason in reasons.items())
 
 
-def result_lines(recovery: Recovery, outcome: Outcome) -> Iterator[tuple[str, str]]:
+def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say how many objects were recovered, and which are incomplete, changed or failed."""
     failed = outcome.failed
-    done = len(recovery.written) - len(failed)
-    yield "recovered", f"{done:,} of {pluralize(len(recovery.written), 'object')}"
-    yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown.items() if key not in failed})
+    done = len(recovery.items_to_write) - len(failed)
+    yield "recovered", f"{done:,} of {pluralize(len(recovery.items_to_write), 'object')}"
+    yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown_fields.items() if key not in failed})
     yield from (("changed", line) for line in truncate_list(tuple(_reason_lines(outcome.remarks))))
     yield from (("failed", line) for line in truncate_list(tuple(_reason_lines(failed))))
 
 
-def recovery_json(snapshot: str, cluster: str, recovery: Recovery, outcome: Outcome | None = None) -> RecoveryDocument:
+def recovery_json(
+    snapshot: str, cluster: str, recovery: RecoveryPlan, outcome: RecoveryOutcome | None = None
+) -> RecoveryDocument:
     """Build the document that lists every object with its action. ``outcome`` is None for a plan."""
-    result = outcome or Outcome({})
+    result = outcome or RecoveryOutcome({})
     rows = (
         RecoveredObject(
             resource=item.key.resource,
             namespace=item.key.namespace,
             name=item.key.name,
-            fate=item.fate,
-            why=result.remarks.get(item.key, item.why),
-            refused=recovery.refused.get(item.key, ""),
+            fate=item.action,
+            why=result.remarks.get(item.key, item.reason),
+            refused=recovery.rejections.get(item.key, ""),
             failed=result.failed.get(item.key, ""),
-            unknown_fields=recovery.unknown.get(item.key, ()),
-            changed_fields=item.changed,
+            unknown_fields=recovery.unknown_fields.get(item.key, ()),
+            changed_fields=item.changed_fields,
         )
         for item in recovery.items
     )
     return RecoveryDocument(
         snapshot=snapshot,
         cluster=cluster,
-        written=None if outcome is None else len(recovery.written) - len(outcome.failed),
+        written=None if outcome is None else len(recovery.items_to_write) - len(outcome.failed),
         objects=tuple(rows),
         cluster_check=recovery.cluster_check,
         missing=tuple(
             MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(dependent))
-            for key, dependent in recovery.missing.items()
+            for key, dependent in recovery.missing_dependencies.items()
         ),
     )

@@ -12,7 +12,7 @@ from orchestrator.core.text import format_duration, format_size, join_names, plu
 from orchestrator.frozen import Frozen, HashNumber
 
 
-class Content(Frozen):
+class StoreFingerprint(Frozen):
     """The revision and the HashKV that together identify the content of an etcd store."""
 
     revision: int
@@ -37,7 +37,7 @@ class RehearsalDocument(Document):
     etcd_version: str
     revision: int
     hash_kv: HashNumber
-    expected: Content
+    expected: StoreFingerprint
     live_keys: int
     size_bytes: int
     restore_s: float
@@ -49,7 +49,7 @@ class RehearsalDocument(Document):
 
 def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     """Yield labelled lines with the verdict first, followed by the measurements."""
-    snapshot, served = rehearsal.snapshot, rehearsal.answer
+    snapshot, served = rehearsal.snapshot, rehearsal.served_hash
     if rehearsal.is_good:
         yield "result", "good: etcd restored the file and serves exactly its content"
     elif rehearsal.is_served:
@@ -81,7 +81,7 @@ def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
 
 def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
     """Build the document with the verdict and the measurements of a rehearsal."""
-    snapshot, served = rehearsal.snapshot, rehearsal.answer
+    snapshot, served = rehearsal.snapshot, rehearsal.served_hash
     return RehearsalDocument(
         path=path,
         host=rehearsal.host,
@@ -89,7 +89,7 @@ def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
         etcd_version=rehearsal.etcd_version,
         revision=served.revision,
         hash_kv=served.hash_kv,
-        expected=Content(revision=snapshot.revision, hash_kv=snapshot.hash_kv),
+        expected=StoreFingerprint(revision=snapshot.revision, hash_kv=snapshot.hash_kv),
         live_keys=snapshot.live_keys,
         size_bytes=snapshot.size_bytes,
         restore_s=round(rehearsal.restore_s, 1),

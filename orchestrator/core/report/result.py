@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
-from orchestrator.core.backups.host_changes import folder_of
+from orchestrator.core.backups.host_changes import archive_directory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import Restored
+from orchestrator.core.model.restored import RestoredState
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.proof.old_pods import END_OLD_PODS
-from orchestrator.core.proof.served import Served
+from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
+from orchestrator.core.report.api_check import api_check_lines
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
-from orchestrator.core.report.plan import Lines, kept_words, masters_words, reboots_workers, restarted_workers
-from orchestrator.core.report.served import served_lines
+from orchestrator.core.report.plan import Lines, describe_masters, describe_old_data, reboots_workers, restarted_workers
 from orchestrator.core.runs.late import without_options
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import format_duration, join_names, printable, truncate_list
 from orchestrator.errors import NextStep, suggest_command, suggest_external
 
 
 def result_lines(
-    plan: Plan, result: Result, total_s: float, inventory: str, served: Served | None = None, identity: str = ""
+    plan: Plan,
+    result: RunResult,
+    total_s: float,
+    inventory: str,
+    served: ApiCheckResult | None = None,
+    identity: str = "",
 ) -> Lines:
     """Return the labelled lines that summarize a run: at most nine, plus the lines about API servers.
 
@@ -35,29 +40,29 @@ def result_lines(
     if plan.restored:
         lines += _proof_lines(plan, plan.restored, result)
     elif proof := result.proof:
-        lines.append(("members", f"{masters_words(plan)}; cluster id {proof.cluster_id}"))
+        lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
         lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
-    lines += served_lines(served) if served else ()
+    lines += api_check_lines(served) if served else ()
     if plan.phase(PhaseName.WORKERS):
         lines.append(("workers", _describe_workers(plan, result)))
     lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
-    if old_data := kept_words(plan):
+    if old_data := describe_old_data(plan):
         rollback_hint = "`rollback` puts it back, " if plan.kind == "restore" and plan.had_quorum else ""
         lines.append(
             ("old data", f"kept in {old_data}; {rollback_hint}`finish` deletes it{_same_id_warning(plan, result)}")
         )
-    if hosts := hosts_file_kept(plan):
+    if hosts := masters_keeping_hosts_entries(plan):
         lines.append(
             ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
         )
     if plan.inventory.left_out and plan.kind in ("restore", "rollback"):
         lines.append(("left out", _describe_left_out(plan)))
     lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
-    lines.append(("next", next_command(plan, result, served, identity).line(inventory)))
+    lines.append(("next", next_command(plan, result, served, identity).to_shell(inventory)))
     return tuple((label, printable(text)) for label, text in lines)
 
 
-def _same_id_warning(plan: Plan, result: Result) -> str:
+def _same_id_warning(plan: Plan, result: RunResult) -> str:
     """Return a warning if the new cluster has the same id as the old one.
 
     This happens if the vendor's aided restore reuses the old cluster token.
@@ -69,14 +74,14 @@ def _same_id_warning(plan: Plan, result: Result) -> str:
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
 
-def _proof_lines(plan: Plan, restored: Restored, result: Result) -> Lines:
+def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult) -> Lines:
     proof = result.proof
     hash_kv, revision = (proof or restored).hash_kv, (proof or restored).revision
     origin = "" if proof else ", as an earlier attempt proved"
     cluster = f"; cluster id {proof.cluster_id}" if proof else ""
     late = _describe_late_members(proof)
     return (
-        ("members", masters_words(plan) + cluster),
+        ("members", describe_masters(plan) + cluster),
         ("proof", f"HashKV {hash_kv} at revision {revision} on every member, as in the snapshot{origin}{late}"),
     )
 
@@ -99,7 +104,7 @@ def _describe_left_out(plan: Plan) -> str:
     return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`"
 
 
-def next_command(plan: Plan, result: Result, served: Served | None = None, identity: str = "") -> NextStep:
+def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = None, identity: str = "") -> NextStep:
     """Return the command to suggest after a run.
 
     This is never `finish`, because nobody should delete the old data before inspecting the cluster.
@@ -111,7 +116,7 @@ def next_command(plan: Plan, result: Result, served: Served | None = None, ident
     if served and served.next_step:
         return served.next_step
     if result.old_pods:
-        return END_OLD_PODS
+        return RESTART_OLD_PODS
     if plan.kind == "schedule":
         return suggest_command("backup status")
     if plan.kind == "put-back":
@@ -142,7 +147,9 @@ def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
         return suggest_command("join", written[0])
     identity_flags = ("--identity", identity) if identity else ()
     without_flags = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
-    return suggest_command("restore", "--snapshot", folder_of(plan.snapshot_path), *identity_flags, *without_flags)
+    return suggest_command(
+        "restore", "--snapshot", archive_directory(plan.snapshot_path), *identity_flags, *without_flags
+    )
 
 
 def _lacks_quorum(plan: Plan) -> bool:
@@ -158,7 +165,7 @@ _UNDO_VERDICTS = {
 }
 
 
-def _verdict(plan: Plan, result: Result) -> str:
+def _verdict(plan: Plan, result: RunResult) -> str:
     if plan.kind == "workers":
         return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
     if plan.kind == "schedule":
@@ -176,7 +183,7 @@ def _verdict(plan: Plan, result: Result) -> str:
     return f"{verdict}; not all workers are restarted" if result.failed_workers else verdict
 
 
-def _describe_outage(plan: Plan, result: Result) -> str:
+def _describe_outage(plan: Plan, result: RunResult) -> str:
     if result.outage_s is None:
         return "unknown: an earlier attempt stopped the services"
     details = [f"{format_duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
@@ -196,7 +203,7 @@ def _describe_outage(plan: Plan, result: Result) -> str:
     return f"{format_duration(result.outage_s)}, {span}" + (f" ({', '.join(details)})" if details else "")
 
 
-def _describe_workers(plan: Plan, result: Result) -> str:
+def _describe_workers(plan: Plan, result: RunResult) -> str:
     if result.failed_workers:
         return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
     skipped = join_names([host.name for host in plan.inventory.skipped])
@@ -209,7 +216,7 @@ def _describe_workers(plan: Plan, result: Result) -> str:
     return phase.note if phase and phase.note else "none"
 
 
-def hosts_file_kept(plan: Plan) -> tuple[str, ...]:
+def masters_keeping_hosts_entries(plan: Plan) -> tuple[str, ...]:
     """Return the masters whose hosts file still contains this run's lines after the run."""
     steps = [step for phase in plan.phases for step in phase.steps]
     removed = {step.host for step in steps if step.name == StepName.RELEASE_HOSTS}

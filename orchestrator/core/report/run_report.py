@@ -10,23 +10,23 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from orchestrator.core.model.cost import Change
+from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.document import Document
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.step_name import phase_of
+from orchestrator.core.model.step_name import step_phase
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.served import Served
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines
 from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.evidence import evidence_lines, member_rows
-from orchestrator.core.report.findings import gathered
+from orchestrator.core.report.findings import group_findings
 from orchestrator.core.report.json_output import result_json
-from orchestrator.core.report.losses import all_lost
-from orchestrator.core.report.plan import TITLES, heading, identity, subject
+from orchestrator.core.report.losses import describe_losses
+from orchestrator.core.report.plan import PLAN_TITLES, identity_lines, phase_heading, subject_lines
 from orchestrator.core.report.result import result_lines
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.timeline import Event, Span, outage, seconds_of, spans
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
 from orchestrator.frozen import Frozen
@@ -34,14 +34,14 @@ from orchestrator.frozen import Frozen
 Lines = tuple[tuple[str, str], ...]
 
 
-class Table(Frozen):
+class ReportTable(Frozen):
     """A table of text with a title. The first row is the header."""
 
     title: str
     rows: tuple[tuple[str, ...], ...]
 
 
-class Attempt(Frozen):
+class AttemptRecord(Frozen):
     """One process that worked on the run: where and when it ran, and how it ended.
 
     ``ended_s`` is null if the process was killed or is still running.
@@ -69,7 +69,7 @@ class StepRecord(Frozen):
     reason: str = ""
 
 
-class Report(Document):
+class RunReport(Document):
     """The report of a run, for a ticket or a post-mortem.
 
     Attributes:
@@ -100,20 +100,20 @@ class Report(Document):
     warnings: Lines = ()
     hosts: tuple[str, ...]
     phases: tuple[str, ...]
-    attempts: tuple[Attempt, ...]
+    attempts: tuple[AttemptRecord, ...]
     steps: tuple[StepRecord, ...]
-    tables: tuple[Table, ...] = ()
+    tables: tuple[ReportTable, ...] = ()
     result: ResultDocument | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class End:
+class AttemptResult:
     """The results of an attempt that reached the end of the plan, which the report adds to the run's history."""
 
-    result: Result
+    result: RunResult
     total_s: float
     evidence: Evidence | None = None
-    served: Served | None = None
+    served: ApiCheckResult | None = None
     error: str = ""
 
 
@@ -123,23 +123,23 @@ def make_report(
     written_at_utc: str,
     now_s: float,
     *,
-    end: End | None = None,
+    end: AttemptResult | None = None,
     is_done: bool = False,
     is_running: bool = False,
-) -> Report:
+) -> RunReport:
     """Build the report of a run.
 
     Without ``end``, the report contains only what the events record. ``is_done`` means that the hosts were released.
     """
-    downtime, attempts = outage(plan, events), _attempts(events)
+    downtime, attempts = find_outage(plan, events), _attempts(events)
     summary = result_lines(plan, end.result, end.total_s, "", end.served)[:-1] if end else ()  # omit the next command
     outage_s = end.result.outage_s if end else None
     if outage_s is None and downtime:
         outage_s = downtime.seconds(now_s)
-    return Report(
+    return RunReport(
         cluster=plan.inventory.cluster,
         run=plan.run,
-        title=f"{TITLES[plan.kind]} {plan.inventory.cluster}",
+        title=f"{PLAN_TITLES[plan.kind]} {plan.inventory.cluster}",
         plan_sha256=plan.sha256,
         planned_by=plan.made_by,
         written_at_utc=written_at_utc,
@@ -150,14 +150,14 @@ def make_report(
         outage_s=outage_s,
         paused_s=downtime.paused_s if downtime else 0,
         summary=summary,
-        identity=(*subject(plan), *identity(plan)),
-        lost=all_lost(plan),
+        identity=(*subject_lines(plan), *identity_lines(plan)),
+        lost=describe_losses(plan),
         overrides=plan.overrides,
         warnings=_warnings(plan),
-        hosts=tuple(host.name for host in (*plan.inventory.stopped, *plan.inventory.workers)),
+        hosts=tuple(host.name for host in (*plan.inventory.hosts_to_stop, *plan.inventory.workers)),
         phases=tuple(phase.name.value for phase in plan.phases),
         attempts=attempts,
-        steps=tuple(_step_record(span, is_done=is_done) for span in spans(events)),
+        steps=tuple(_step_record(span, is_done=is_done) for span in step_spans(events)),
         tables=(*_proof_tables(plan, end), *_change_tables(plan)),
         result=result_json(plan, end.result, end.total_s, end.evidence, end.served) if end else None,
     )
@@ -166,8 +166,8 @@ def make_report(
 def _summary_sentence(
     plan: Plan,
     events: Sequence[Event],
-    attempts: Sequence[Attempt],
-    end: End | None,
+    attempts: Sequence[AttemptRecord],
+    end: AttemptResult | None,
     *,
     is_done: bool,
     is_running: bool,
@@ -178,31 +178,33 @@ def _summary_sentence(
     if is_done:
         return "complete: every master was released"
     names = [str(event.get("phase")) for event in events if event.get("kind") == "phase"]
-    names = names or [str(phase_of(str(event.get("step")))) for event in events if event.get("kind") == "step-started"]
+    names = names or [
+        str(step_phase(str(event.get("step")))) for event in events if event.get("kind") == "step-started"
+    ]
     phase = next((phase for phase in plan.phases if names and phase.name == names[-1]), plan.phases[0])
     if is_running:
-        return f"running, in {heading(plan, phase)}"
+        return f"running, in {phase_heading(plan, phase)}"
     error = attempts[-1].error if attempts else ""
-    return strip_controls(f"stopped in {heading(plan, phase)}{f': {error}' if error else ''}")
+    return strip_controls(f"stopped in {phase_heading(plan, phase)}{f': {error}' if error else ''}")
 
 
 def _warnings(plan: Plan) -> Lines:
-    groups = gathered(
+    groups = group_findings(
         (finding for finding in plan.findings if finding.severity is not Severity.INFO), "plan.json has all"
     )
     return tuple((f"{finding.name} {hosts}", strip_controls(finding.what)) for hosts, finding in groups)
 
 
-def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
+def _attempts(events: Sequence[Event]) -> tuple[AttemptRecord, ...]:
     """Return the attempts that the journal records, or, without a journal, those that left markers on the hosts."""
-    attempts: dict[str, Attempt] = {}
+    attempts: dict[str, AttemptRecord] = {}
     for event in events:
-        at_s, name = seconds_of(event), str(event.get("attempt", ""))
+        at_s, name = event_time(event), str(event.get("attempt", ""))
         if at_s is None:
             continue
         if event.get("kind") == "attempt" or (name and name not in attempts):
             details = {key: str(event.get(key, "")) for key in ("laptop", "tool_version", "tool_build")}
-            attempts[name] = Attempt(attempt=name, began_s=at_s, **details)
+            attempts[name] = AttemptRecord(attempt=name, began_s=at_s, **details)
         elif event.get("kind") == "attempt-ended" and attempts:
             last = list(attempts.values())[-1]
             code, error = event.get("exit_code"), strip_controls(str(event.get("error", "")))
@@ -210,7 +212,7 @@ def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
     return tuple(attempts.values())
 
 
-def _step_record(span: Span, *, is_done: bool) -> StepRecord:
+def _step_record(span: StepSpan, *, is_done: bool) -> StepRecord:
     """Convert the time span of a step to a record.
 
     A reboot leaves no end marker on its host. If the run is complete, a probe has proven that the reboot succeeded.
@@ -226,35 +228,35 @@ def _step_record(span: Span, *, is_done: bool) -> StepRecord:
     )
 
 
-def _proof_tables(plan: Plan, end: End | None) -> tuple[Table, ...]:
+def _proof_tables(plan: Plan, end: AttemptResult | None) -> tuple[ReportTable, ...]:
     if end is None or end.evidence is None or plan.restored is None:
         return ()
     rows = (("", "What etcd reports"), *evidence_lines(end.evidence))
     members = tuple(member_rows(end.evidence, plan.restored)) if end.evidence.members else ()
-    return Table(title="Proof: what each member holds", rows=members), Table(title="Evidence", rows=rows)
+    return ReportTable(title="Proof: what each member holds", rows=members), ReportTable(title="Evidence", rows=rows)
 
 
-def _change_tables(plan: Plan) -> tuple[Table, ...]:
+def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:
     """Return the tables of the objects that were created, changed and deleted since the snapshot."""
     if plan.cost is None:
         return ()
-    compared = Table(
+    compared = ReportTable(
         title="The snapshot and the cluster before the restore",
         rows=(("", "What was compared"), *cost_lines(plan.cost)),
     )
     tables = [
-        Table(title=change_heading(plan.cost, change), rows=(("number", "resource", "first names"), *rows))
-        for change in Change
+        ReportTable(title=change_heading(plan.cost, change), rows=(("number", "resource", "first names"), *rows))
+        for change in ChangeKind
         if (rows := tuple(change_rows(plan.cost, change)))
     ]
     return compared, *tables
 
 
-def phase_rows(report: Report) -> tuple[tuple[str, ...], ...]:
+def phase_rows(report: RunReport) -> tuple[tuple[str, ...], ...]:
     """Return a header and a row for each phase, with its duration over all attempts and the steps that failed."""
     rows: list[tuple[str, ...]] = [("phase", "took", "steps", "failed")]
     for name in report.phases:
-        steps = [step for step in report.steps if phase_of(step.step) == name]
+        steps = [step for step in report.steps if step_phase(step.step) == name]
         if steps:
             last_s = max(step.ended_s or step.began_s for step in steps)
             took = format_duration(last_s - min(step.began_s for step in steps))
@@ -265,6 +267,6 @@ def phase_rows(report: Report) -> tuple[tuple[str, ...], ...]:
     return tuple(rows)
 
 
-def read_report(text: bytes) -> Report:
+def read_report(text: bytes) -> RunReport:
     """Parse a stored `report.json`. Raises FormatError."""
-    return validate_stored(Report, load_stored(text, newest=1))
+    return validate_stored(RunReport, load_stored(text, newest=1))

@@ -18,20 +18,28 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.losses import all_lost
-from orchestrator.core.report.plan import heading
-from orchestrator.core.report.runbook_files import BEGIN, END, before, block, folder_of, hosts_of, waits
+from orchestrator.core.report.losses import describe_losses
+from orchestrator.core.report.plan import phase_heading
+from orchestrator.core.report.runbook_files import (
+    BEGIN_MARKER,
+    END_MARKER,
+    install_script,
+    needs_check,
+    precondition_queries,
+    runbook_directory,
+    runbook_hosts,
+)
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import pluralize, printable, shell_line
 
-TEMPLATE = "report/runbook.md"
-HERE = ("the machine with this runbook",)
+RUNBOOK_TEMPLATE = "report/runbook.md"
+RUNBOOK_MACHINE = ("the machine with this runbook",)
 _MARKUP = re.compile(r"[\\`*\[\]<>&~$]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#+=-]")
 """Text that Markdown, or GitHub's dialect, reads as markup or as a link. An underscore within a word is not markup."""
 
 
 @dataclass(frozen=True, slots=True)
-class Typed:
+class CommandBlock:
     """A block of commands that the operator types on one or more machines.
 
     Attributes:
@@ -50,7 +58,7 @@ class Typed:
 
 
 @dataclass(frozen=True, slots=True)
-class Section:
+class RunbookSection:
     """The part of the runbook for one phase.
 
     Attributes:
@@ -64,41 +72,43 @@ class Section:
     note: str
     no_return: bool
     steps: tuple[tuple[str, str], ...]
-    blocks: tuple[Typed, ...]
+    blocks: tuple[CommandBlock, ...]
 
 
-def markdown_text(text: object) -> str:
+def escape_markdown(text: object) -> str:
     """Return the text as one line, escaped so that Markdown shows it literally."""
     return _MARKUP.sub(r"\\\g<0>", printable(str(text)))
 
 
-def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
+def runbook_markdown(plan: Plan, templates: Mapping[str, str], name: str) -> str:
     """Render the runbook as Markdown. ``name`` is the name of the runbook's file, which its commands refer to."""
     environment = Environment(
-        loader=DictLoader({TEMPLATE: templates[TEMPLATE]}),
+        loader=DictLoader({RUNBOOK_TEMPLATE: templates[RUNBOOK_TEMPLATE]}),
         autoescape=False,  # noqa: S701 - Markdown
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters["text"] = markdown_text
-    hosts = hosts_of(plan)
-    return environment.get_template(TEMPLATE).render(
+    environment.filters["text"] = escape_markdown
+    hosts = runbook_hosts(plan)
+    return environment.get_template(RUNBOOK_TEMPLATE).render(
         plan=plan,
-        here=HERE[0],
-        lost=all_lost(plan),
+        here=RUNBOOK_MACHINE[0],
+        lost=describe_losses(plan),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
         prepare=[_prepare_command(plan, host, name) for host in hosts],
-        extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])}",
-        directories={host: folder_of(plan, host) for host in hosts},
+        extract=f"sed -n '/^{BEGIN_MARKER}/,/^{END_MARKER}/p' {shell_line([name])}",
+        directories={host: runbook_directory(plan, host) for host in hosts},
         sections=[_section(plan, phase) for phase in plan.phases],
-        files=block(plan, templates),
+        files=install_script(plan, templates),
     )
 
 
 def _prepare_command(plan: Plan, host: str, name: str) -> str:
     """Return the command that installs the runbook's scripts on a host."""
-    return f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
+    return (
+        f"sed -n '/^{BEGIN_MARKER}/,/^{END_MARKER}/p' {shell_line([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
+    )
 
 
 def _over_ssh(plan: Plan, host: str, command: str) -> str:
@@ -106,7 +116,9 @@ def _over_ssh(plan: Plan, host: str, command: str) -> str:
     target = plan.inventory.host(host)
     if target.user != "root" and target.sudo is not Sudo.NEVER:
         command = f"sudo {command}"
-    jumps = ",".join(_login(jump) + (f":{jump.port}" if jump.port else "") for jump in plan.inventory.jumps(target))
+    jumps = ",".join(
+        _login(jump) + (f":{jump.port}" if jump.port else "") for jump in plan.inventory.bastions_to(target)
+    )
     argv = ["ssh"]
     argv += ["-F", str(target.config)] if target.config else []
     argv += ["-i", str(target.key)] if target.key else []
@@ -130,9 +142,9 @@ _ORDER_INSTRUCTIONS = {
 }
 
 
-def _section(plan: Plan, phase: Phase) -> Section:
-    return Section(
-        heading=heading(plan, phase),
+def _section(plan: Plan, phase: Phase) -> RunbookSection:
+    return RunbookSection(
+        heading=phase_heading(plan, phase),
         title=phase.title,
         note="" if phase.name is PhaseName.STAGE else printable(phase.note),  # that note describes the laptop's uploads
         no_return=phase is point_of_no_return(plan),
@@ -141,11 +153,11 @@ def _section(plan: Plan, phase: Phase) -> Section:
     )
 
 
-def _merge_blocks(blocks: Iterable[Typed]) -> Iterator[Typed]:
+def _merge_blocks(blocks: Iterable[CommandBlock]) -> Iterator[CommandBlock]:
     """Merge consecutive blocks that have the same commands, or that all run on the machine with the runbook."""
 
-    def merge_key(commands: Typed) -> Typed:
-        return replace(commands, machines=(), lines=() if commands.machines == HERE else commands.lines)
+    def merge_key(commands: CommandBlock) -> CommandBlock:
+        return replace(commands, machines=(), lines=() if commands.machines == RUNBOOK_MACHINE else commands.lines)
 
     for _, group in groupby(blocks, merge_key):
         similar = tuple(group)
@@ -157,9 +169,9 @@ def _merge_blocks(blocks: Iterable[Typed]) -> Iterator[Typed]:
         yield replace(similar[0], machines=hosts, lines=lines, instruction=instruction)
 
 
-def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[Typed]:
+def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[CommandBlock]:
     """Yield the command blocks of a phase, in the order in which they are typed."""
-    if queries := before(phase):
+    if queries := precondition_queries(phase):
         yield _check_block(f"before.{phase.name}", [query.host for query in queries])
     for steps in _rounds(phase):
         yield from (commands for step in steps for commands in _local_blocks(plan, step))
@@ -169,7 +181,9 @@ def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[Typed]:
                 steps_by_host.setdefault(host, []).append(step)
         yield from (_step_block(phase, host, host_steps) for host, host_steps in steps_by_host.items())
         if phase.order is not Order.ROLLING:
-            yield from (_check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if waits(last))
+            yield from (
+                _check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if needs_check(last)
+            )
     if phase.barrier:
         instruction = "All must show the same cluster id." if phase.barrier.judge is Judge.AGREE else ""
         yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)
@@ -187,45 +201,47 @@ def _rounds(phase: Phase) -> Iterator[Sequence[Step]]:
     for step in phase.steps:
         rounds = rounds_by_host.setdefault(step.host, [[]])
         rounds[-1].append(step)
-        if waits(step):
+        if needs_check(step):
             rounds.append([])
     for same_round in zip_longest(*rounds_by_host.values(), fillvalue=[]):
         yield tuple(step for steps in same_round for step in steps)
 
 
-def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> Typed:
+def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> CommandBlock:
     """Return the block that runs these steps on one host."""
     instruction = _ORDER_INSTRUCTIONS[phase.order].format(batch=pluralize(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
-        instruction = markdown_text(questions[0])
+        instruction = escape_markdown(questions[0])
     if isinstance(steps[-1].act, Reboot):
-        return Typed((host,), (shell_line(steps[-1].act.argv),), instruction=instruction)
+        return CommandBlock((host,), (shell_line(steps[-1].act.argv),), instruction=instruction)
     names, last = " ".join(step.name for step in steps), steps[-1].name
-    if phase.order is Order.ROLLING and waits(steps[-1]):
-        return Typed((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", instruction)
-    return Typed((host,), (f"./step {names}",), f"{last}: done", instruction)
+    if phase.order is Order.ROLLING and needs_check(steps[-1]):
+        return CommandBlock((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", instruction)
+    return CommandBlock((host,), (f"./step {names}",), f"{last}: done", instruction)
 
 
-def _check_block(name: str, hosts: Sequence[str], instruction: str = "") -> Typed:
-    return Typed(tuple(dict.fromkeys(hosts)), (f"./check {name}",), f"{name}: yes", instruction, is_barrier=True)
+def _check_block(name: str, hosts: Sequence[str], instruction: str = "") -> CommandBlock:
+    return CommandBlock(tuple(dict.fromkeys(hosts)), (f"./check {name}",), f"{name}: yes", instruction, is_barrier=True)
 
 
 # --- Commands for the machine with the runbook ----------------------------------------------------------
 
 
-def _local_blocks(plan: Plan, step: Step) -> Iterator[Typed]:
+def _local_blocks(plan: Plan, step: Step) -> Iterator[CommandBlock]:
     """Yield the commands that a step needs on the machine with the runbook: a file copy or a laptop hook."""
     match step.act:
         case Push() as push if not step.repairs:
             upload = _over_ssh(plan, step.host, f"tee {shlex.quote(push.path)} >/dev/null")
             if push.source_host:
                 source = _over_ssh(plan, push.source_host, shlex.join(("cat", push.source_path)))
-                yield Typed(HERE, (f"{source} | {upload}",), instruction=f"Copy the file from {push.source_host}.")
+                yield CommandBlock(
+                    RUNBOOK_MACHINE, (f"{source} | {upload}",), instruction=f"Copy the file from {push.source_host}."
+                )
             else:
                 is_tool = plan.tool is not None and push.sha256 == plan.tool.sha256
                 path = plan.tool.path if plan.tool and is_tool else plan.snapshot_path
                 instruction = f"Copy this file, uncompressed. Its sha256 is {push.sha256}."
-                yield Typed(HERE, (f"{upload} <{shell_line([path])}",), instruction=instruction)
+                yield CommandBlock(RUNBOOK_MACHINE, (f"{upload} <{shell_line([path])}",), instruction=instruction)
         case LocalHook() as hook:
             first = plan.masters[0]
             fetch_plan = _over_ssh(
@@ -233,4 +249,4 @@ def _local_blocks(plan: Plan, step: Step) -> Iterator[Typed]:
             )
             instruction = "Run your hook for the persistent volumes. All masters are down until you continue."
             run_hook = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {shell_line(hook.command_line)}'
-            yield Typed(HERE, (f"{fetch_plan} >plan.json", run_hook), instruction=instruction)
+            yield CommandBlock(RUNBOOK_MACHINE, (f"{fetch_plan} >plan.json", run_hook), instruction=instruction)

@@ -15,27 +15,27 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.header import ECHO, assignments
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
-from orchestrator.core.scripts import FUNCTIONS
+from orchestrator.core.model.script_header import SAFE_ECHO, shell_assignments
+from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
-FOLDER = "by-hand"
-BEGIN, END = "# Begin of the files", "# End of the files"
+RUNBOOK_DIRECTORY = "by-hand"
+BEGIN_MARKER, END_MARKER = "# Begin of the files", "# End of the files"
 _TOOLS = {"step": "by-hand/step.sh", "check": "by-hand/check.sh", "act.sh": "act.sh"}
-_UNSAFE = re.compile(rf"[^\t\n -~]|^(?:{BEGIN}|{END}| *```)", re.MULTILINE)
+_UNSAFE = re.compile(rf"[^\t\n -~]|^(?:{BEGIN_MARKER}|{END_MARKER}| *```)", re.MULTILINE)
 """Text that could end a here-document, the generated script or its Markdown fence.
 
 Control characters match too, because a shell drops NUL bytes before it looks for a here-document's delimiter.
 """
 
 
-def folder_of(plan: Plan, host: str) -> str:
+def runbook_directory(plan: Plan, host: str) -> str:
     """Return the directory on a host that holds the runbook's files."""
-    return f"{plan.inventory.host(host).paths.state}/{plan.run}/{FOLDER}"
+    return f"{plan.inventory.host(host).paths.state}/{plan.run}/{RUNBOOK_DIRECTORY}"
 
 
-def before(phase: Phase) -> tuple[Query, ...]:
+def precondition_queries(phase: Phase) -> tuple[Query, ...]:
     """Return the queries that check the preconditions of a phase and of all its steps.
 
     None is skipped, because an unknown amount of time passes between the commands that an operator types.
@@ -45,32 +45,32 @@ def before(phase: Phase) -> tuple[Query, ...]:
     return tuple({query.model_dump_json(): query for query in queries}.values())
 
 
-def waits(step: Step) -> bool:
+def needs_check(step: Step) -> bool:
     """Return whether the step's result must be checked before the next step runs."""
     return step.done_if is not None and step.done_if.wait_s > 0 and not isinstance(step.act, Reboot)
 
 
-def hosts_of(plan: Plan) -> tuple[str, ...]:
+def runbook_hosts(plan: Plan) -> tuple[str, ...]:
     """Return the hosts that need the files: those that the plan stops, and workers that do more than reboot."""
     names = {step.host for phase in plan.phases for step in phase.steps if not isinstance(step.act, Reboot)}
-    names |= {host.name for host in plan.inventory.stopped}
+    names |= {host.name for host in plan.inventory.hosts_to_stop}
     return tuple(host.name for host in plan.inventory.hosts if host.name in names)
 
 
-def block(plan: Plan, templates: Mapping[str, str]) -> str:
+def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
     """Return a shell script that writes the files for the host that is named in its first argument."""
-    lines = [BEGIN, "prepare() {", "case $1 in"]
-    lines += [f"{host}) state={shlex.quote(_state_directory(plan, host))} ;;" for host in hosts_of(plan)]
-    lines += ['*) echo "name one of these hosts: ' + " ".join(hosts_of(plan)) + '" && return 1 ;;', "esac"]
-    lines += [f"run={plan.run} plan={plan.sha256}", "umask 077", f"folder=$state/$run/{FOLDER}"]
+    lines = [BEGIN_MARKER, "prepare() {", "case $1 in"]
+    lines += [f"{host}) state={shlex.quote(_state_directory(plan, host))} ;;" for host in runbook_hosts(plan)]
+    lines += ['*) echo "name one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
+    lines += [f"run={plan.run} plan={plan.sha256}", "umask 077", f"folder=$state/$run/{RUNBOOK_DIRECTORY}"]
     texts = {name: templates[template] for name, template in _TOOLS.items()}
-    texts |= {"functions.sh": "\n".join(templates[name] for name in FUNCTIONS), "echo.sh": ECHO}
+    texts |= {"functions.sh": "\n".join(templates[name] for name in FUNCTION_TEMPLATES), "echo.sh": SAFE_ECHO}
     texts |= {f"scripts/{name}": text for name, text in plan.files.items()}
     lines += [templates["by-hand/guard.sh"].rstrip("\n"), _mkdir_command(texts), 'cd "$folder" || return 1']
     lines += [_write_command(name, text) for name, text in texts.items()]
     encoded_plan = base64.encodebytes(gzip.compress(plan.text, mtime=0)).decode()
     lines += [f"base64 -d <<'END' | gzip -d >../plan.json\n{encoded_plan}END", "case $1 in"]
-    for host in hosts_of(plan):
+    for host in runbook_hosts(plan):
         host_files = dict(_host_files(plan, host))
         lines += [
             f"{host})",
@@ -78,7 +78,9 @@ def block(plan: Plan, templates: Mapping[str, str]) -> str:
             *(_write_command(name, text) for name, text in host_files.items()),
             ";;",
         ]
-    return "\n".join((*lines, "esac", templates["by-hand/prepare.sh"].rstrip("\n"), "}", 'prepare "$@"', END, ""))
+    return "\n".join(
+        (*lines, "esac", templates["by-hand/prepare.sh"].rstrip("\n"), "}", 'prepare "$@"', END_MARKER, "")
+    )
 
 
 def _state_directory(plan: Plan, host: str) -> str:
@@ -115,9 +117,9 @@ def _host_files(plan: Plan, host: str) -> Iterator[tuple[str, str]]:
         for step in phase.steps:
             if step.host == host or (isinstance(step.act, LocalHook) and host in plan.masters):
                 yield f"steps/{step.name}", _step_file(plan, step)
-            if step.done_if and waits(step):
+            if step.done_if and needs_check(step):
                 yield from _check_files(plan, host, step.name, step.done_if)
-        yield from _check_files(plan, host, f"before.{phase.name}", Probe(looks=before(phase)))
+        yield from _check_files(plan, host, f"before.{phase.name}", Probe(looks=precondition_queries(phase)))
         if phase.barrier:
             yield from _check_files(plan, host, phase.name, phase.barrier)
 
@@ -172,5 +174,5 @@ def _call_text(plan: Plan, call: Exec | Script | Hook, expected: str = "") -> st
     command = plan.command(call)
     if isinstance(call, Script):
         set_arguments = shlex.join(("set", "--", *command.argv[1:]))
-        return f"{call.file}{expected}\n{assignments(command.values)}{set_arguments}\n"
+        return f"{call.file}{expected}\n{shell_assignments(command.values)}{set_arguments}\n"
     return f"-{expected}\numask 022\nexec {shlex.join(command.argv)}\n"

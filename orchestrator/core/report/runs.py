@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from orchestrator.core.report.documents import RunEntry, RunsDocument
 from orchestrator.core.report.down import down_json
-from orchestrator.core.report.plan import kept_words
-from orchestrator.core.runs.down import Down
+from orchestrator.core.report.plan import describe_old_data
+from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
-from orchestrator.core.runs.timeline import moment
+from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_duration
 from orchestrator.errors import suggest_command
 
@@ -20,23 +20,28 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
     """Yield a header and a row for each run, newest first."""
     rows = [(run, "?", "?", "unreadable") for run in history.unreadable]
     rows += [
-        (run.plan.run, run.plan.kind, f"{format_duration(now_s - moment(run.plan.made_at_utc))} ago", outcome(run))
+        (
+            run.plan.run,
+            run.plan.kind,
+            f"{format_duration(now_s - to_unix_time(run.plan.made_at_utc))} ago",
+            describe_outcome(run),
+        )
         for run in history.runs
     ]
     yield HEADINGS
     yield from sorted(rows, reverse=True)
 
 
-def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
+def kept_data_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
     """Return labelled lines with the data that a run still keeps, and the commands that undo the run or delete it."""
-    if not run.can:
+    if not run.commands:
         return ()
-    commands = ((command, suggest_command(command, run.plan.run).line(inventory)) for command in run.can)
+    commands = ((command, suggest_command(command, run.plan.run).to_shell(inventory)) for command in run.commands)
     snapshot = (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind == "rollback" else ()
-    return ("old data", kept_words(run.plan) or "none"), *snapshot, *commands
+    return ("old data", describe_old_data(run.plan) or "none"), *snapshot, *commands
 
 
-def outcome(run: PastRun) -> str:
+def describe_outcome(run: PastRun) -> str:
     """Say in a few words how a run ended."""
     if run.undone_by:
         return f"undone by {run.undone_by}"
@@ -45,7 +50,9 @@ def outcome(run: PastRun) -> str:
     return f"complete, finished by {run.finished_by}" if run.finished_by else "complete"
 
 
-def runs_json(cluster: str, history: RunHistory, silent: Sequence[str] = (), down: Down | None = None) -> RunsDocument:
+def runs_json(
+    cluster: str, history: RunHistory, silent: Sequence[str] = (), down: DownComponents | None = None
+) -> RunsDocument:
     """Build the document that lists the runs that are recorded on the masters, newest first."""
     return RunsDocument(
         cluster=cluster,
@@ -64,9 +71,9 @@ def run_json(run: PastRun) -> RunEntry:
         made_at_utc=run.plan.made_at_utc,
         plan_sha256=run.plan.sha256,
         undoes=run.plan.undoes,
-        outcome=outcome(run),
+        outcome=describe_outcome(run),
         stopped_in=run.stopped_in,
         undone_by=run.undone_by,
         finished_by=run.finished_by,
-        can=run.can,
+        can=run.commands,
     )

@@ -10,36 +10,36 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Probe, Push, Reboot, Step
 from orchestrator.core.report.plan import (
     Lines,
-    hosts_words,
+    describe_hosts,
 )
 from orchestrator.core.text import MAX_LISTED, format_duration, format_size, pluralize, printable, shell_line
 from orchestrator.core.timeouts import STAGGER_S
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class StepRow:
     """One row in the table of a phase: a step, its title, and all hosts that run it."""
 
     hosts: tuple[str, ...]
     name: str
-    what: str
+    title: str
 
 
-def conditions(plan: Plan, phase: Phase) -> Lines:
+def condition_lines(plan: Plan, phase: Phase) -> Lines:
     """Return labelled lines with the order of a phase's steps, and what must hold before, during and after it."""
     lines = []
     if phase.requires:
-        lines.append(("needs", probe_words(plan, phase.requires)))
+        lines.append(("needs", describe_probe(plan, phase.requires)))
     if order := _describe_order(phase):
         lines.append(("order", order))
     step_probes = (step.done_if for step in phase.steps if step.done_if)
     if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
-        lines.append(("each", probe_words(plan, node_probe)))
+        lines.append(("each", describe_probe(plan, node_probe)))
     lines += _hosts_diff(plan, phase)
     if phase.note:
         lines.append(("note", printable(phase.note)))
     if phase.barrier:
-        lines.append(("barrier", probe_words(plan, phase.barrier)))
+        lines.append(("barrier", describe_probe(plan, phase.barrier)))
     return tuple(lines)
 
 
@@ -54,7 +54,7 @@ def _hosts_diff(plan: Plan, phase: Phase) -> Lines:
     lines: list[tuple[str, str]] = []
     for text, hosts in blocks.items():
         path, *added = text.splitlines()
-        lines.append(("diff", f"{path} on {hosts_words(plan, hosts)}"))
+        lines.append(("diff", f"{path} on {describe_hosts(plan, hosts)}"))
         lines += [("", f"+ {printable(line.expandtabs(16))}") for line in added]
     return tuple(lines)
 
@@ -71,16 +71,16 @@ def _describe_order(phase: Phase) -> str:
     return ""
 
 
-def rows(plan: Plan, phase: Phase) -> tuple[Row, ...]:
+def step_rows(plan: Plan, phase: Phase) -> tuple[StepRow, ...]:
     """Return the table rows of a phase. Steps with the same name and title on several hosts share a row."""
     groups: dict[tuple[str, str], list[Step]] = {}
     for step in phase.steps:
         groups.setdefault((step.name, step.title), []).append(step)
     return tuple(
-        Row(
+        StepRow(
             hosts=tuple(_step_host(step) for step in steps),
             name=name,
-            what=printable(title),
+            title=printable(title),
         )
         for (name, title), steps in groups.items()
     )
@@ -90,7 +90,7 @@ def _step_host(step: Step) -> str:
     return "this laptop" if isinstance(step.act, LocalHook) else step.host
 
 
-def act_words(plan: Plan, step: Step) -> str:
+def describe_action(plan: Plan, step: Step) -> str:
     """Return the exact command of a step, or a description if its action is not a command."""
     match step.act:
         case Exec(argv=argv) | Reboot(argv=argv):
@@ -107,39 +107,39 @@ def act_words(plan: Plan, step: Step) -> str:
             return f"ask: {question} (or resume with {flag})"
 
 
-def probe_words(plan: Plan, probe: Probe) -> str:
+def describe_probe(plan: Plan, probe: Probe) -> str:
     """Describe what a probe checks, on which hosts, and how long it may take."""
     hosts = tuple(dict.fromkeys(query.host for query in probe.looks))
     match probe.judge:
         case Judge.AGREE | Judge.MEMBER:
             description = (
                 f"HashKV {probe.expect['hash_kv']} at revision {probe.expect['revision']} and a new raft log on "
-                f"{hosts_words(plan, hosts)}"
+                f"{describe_hosts(plan, hosts)}"
             )
             if probe.judge is Judge.AGREE:
                 description += "; one cluster id, a quorum, and no restore scheduled"
         case Judge.EQUAL:
-            description = f"one HashKV at one revision on {hosts_words(plan, hosts)}; one cluster id, a quorum"
+            description = f"one HashKV at one revision on {describe_hosts(plan, hosts)}; one cluster id, a quorum"
             if cluster_id := probe.expect.get("cluster_id"):
                 description += f"; the cluster id is {cluster_id}, as before"
         case Judge.NODE:
             description = "the host has restarted, and its Node has been Ready since"
         case Judge.EXIT:
             conditions_checked = dict.fromkeys(_describe_query(plan, query.call) for query in probe.looks)
-            description = f"on {hosts_words(plan, hosts)}: {'; '.join(conditions_checked)}"
+            description = f"on {describe_hosts(plan, hosts)}: {'; '.join(conditions_checked)}"
     since = f" since phase {probe.since}" if probe.since else ""
     times = [f"for {format_duration(probe.dwell_s)}{since}"] if probe.dwell_s else []
     times += [f"within {format_duration(probe.wait_s)}"] if probe.wait_s else []
     return printable(f"{description} ({', '.join(times)})" if times else description)
 
 
-def commands(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
+def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
     """Return a (verb, hosts, command) row for every command in a phase.
 
     The verb is `run` for an action and `look` for a query.
     """
     probes = (phase.requires, *(step.done_if for step in phase.steps), phase.barrier)
-    calls = [("run", act_words(plan, step), _step_host(step)) for step in phase.steps]
+    calls = [("run", describe_action(plan, step), _step_host(step)) for step in phase.steps]
     calls += [
         ("look", shell_line(plan.command(query.call).words), query.host)
         for probe in probes
@@ -149,7 +149,7 @@ def commands(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
     hosts: dict[tuple[str, str], dict[str, None]] = {}
     for verb, command, host in calls:
         hosts.setdefault((verb, command), {})[host] = None
-    lines = [(verb, hosts_words(plan, tuple(names)), command) for (verb, command), names in hosts.items()]
+    lines = [(verb, describe_hosts(plan, tuple(names)), command) for (verb, command), names in hosts.items()]
     return tuple(_collapse_worker_commands(plan, lines))
 
 

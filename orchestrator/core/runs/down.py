@@ -8,10 +8,10 @@ from enum import StrEnum
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan, Step
-from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
-from orchestrator.core.runs.late import marker_of
-from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.progress import Before, judge_past
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
+from orchestrator.core.runs.late import late_marker
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.progress import PriorResult, judge_past
 
 
 class Component(StrEnum):
@@ -24,7 +24,7 @@ class Component(StrEnum):
     UNKNOWN = "unknown"  # the host is unreachable, and the run has started to stop other hosts
 
 
-Down = Mapping[str, tuple[Component, ...]]
+DownComponents = Mapping[str, tuple[Component, ...]]
 """The components that are down, by host. A host that is in service is not listed."""
 
 _STARTS_ETCD = (StepName.START_SERVICES, StepName.API_SERVICES, StepName.START_ADMIT, StepName.API_ADMIT)
@@ -38,7 +38,7 @@ _STARTED_BY = {
 """The steps that can start each component. On a given host, the last of them in the plan does so."""
 
 
-def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down:
+def still_down(plan: Plan, records: RecordsByHost, before: DownComponents | None = None) -> DownComponents:
     """Return the components that are down, by host.
 
     ``before`` is what was left down by the run that this one undoes or takes over. A component counts as stopped as
@@ -46,7 +46,7 @@ def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down
     completed.
     """
     before = before or {}
-    steps: dict[str, list[Step]] = {host.name: [] for host in plan.inventory.stopped}
+    steps: dict[str, list[Step]] = {host.name: [] for host in plan.inventory.hosts_to_stop}
     for step in (step for phase in plan.phases for step in phase.steps if step.host in steps):
         steps[step.host].append(step)
     down = {
@@ -63,8 +63,8 @@ def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down
     return {host: down[host] for host in steps if down.get(host)}
 
 
-def _was_left_behind(host: str, records: Records) -> bool:
-    return any(record.step == marker_of(host) for markers in records.values() for record in markers)
+def _was_left_behind(host: str, records: RecordsByHost) -> bool:
+    return any(record.step == late_marker(host) for markers in records.values() for record in markers)
 
 
 def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[PhaseName | None, tuple[Component, ...]]:
@@ -89,7 +89,7 @@ def _down_on_host(
     stopped = set(before)
     for name in (step_name(record.step) for record in records if record.state is not ActionState.WAITING):
         if name:
-            stopped.update((Component.HOLD,) if name is StepName.STOP_HOLD else by_phase.get(phase_of(name), ()))
+            stopped.update((Component.HOLD,) if name is StepName.STOP_HOLD else by_phase.get(step_phase(name), ()))
     if Component.UNKNOWN in stopped:  # the host is reachable again, but what the earlier run did there is unknown
         stopped = {*stopped, *_STARTED_BY}
     return tuple(
@@ -103,4 +103,4 @@ def _is_last_step_done(names: Sequence[StepName], steps: Sequence[Step], records
     A step that was skipped because it was already done has no marker, so a completed later step also counts.
     """
     last = max((index for index, step in enumerate(steps) if step.name in names), default=len(steps))
-    return any(judge_past(step, records) is Before.DONE for step in steps[last:])
+    return any(judge_past(step, records) is PriorResult.DONE for step in steps[last:])

@@ -11,13 +11,13 @@ from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
-from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.progress import Before, judge_past, resume
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.runs.progress import PriorResult, judge_past, suggest_resume
 from orchestrator.core.text import with_advice
 from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 
-FREEING = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
+RELEASE_STEPS = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 """The last step on a master, in a normal run and in an undo."""
 
 
@@ -28,36 +28,36 @@ def balancer_advice(phases: Sequence[Phase]) -> str:
     return "until then, take it out of any load balancer that does not check /readyz"
 
 
-def marker_of(host: str) -> str:
+def late_marker(host: str) -> str:
     """Return the name of the marker that the other masters get if the run continues without ``host``."""
     return f"attempt.late.{host}"
 
 
-def late_masters(plan: Plan, records: Records) -> frozenset[str]:
+def late_masters(plan: Plan, records: RecordsByHost) -> frozenset[str]:
     """Return the masters that an earlier attempt has skipped and that no attempt has started since."""
     return frozenset(host for host in _ever_late_masters(plan, records) if not _is_started(plan, host, records))
 
 
-def _ever_late_masters(plan: Plan, records: Records) -> list[str]:
+def _ever_late_masters(plan: Plan, records: RecordsByHost) -> list[str]:
     """Return the masters that are marked as late on a majority of the other reachable masters."""
     if not any(phase.by_quorum for phase in plan.phases):
         return []
     markers = {host: {record.step for record in records[host]} for host in plan.masters if host in records}
 
     def is_named(host: str) -> bool:
-        votes = [marker_of(host) in names for other, names in markers.items() if other != host]
+        votes = [late_marker(host) in names for other, names in markers.items() if other != host]
         return 2 * sum(votes) > len(votes)
 
     return list(filter(is_named, plan.masters))
 
 
-def _is_started(plan: Plan, host: str, records: Records) -> bool:
+def _is_started(plan: Plan, host: str, records: RecordsByHost) -> bool:
     phase = plan.phase(PhaseName.API)
     steps = [step for step in (phase.steps if phase else ()) if step.host == host and not step.done_if]
-    return all(judge_past(step, records.get(host, ())) is Before.DONE for step in steps)
+    return all(judge_past(step, records.get(host, ())) is PriorResult.DONE for step in steps)
 
 
-def next_phase(plan: Plan, records: Records) -> int:
+def next_phase(plan: Plan, records: RecordsByHost) -> int:
     """Return the index of the phase at which a resumed run continues.
 
     While a master is late, this is the start phase at the latest.
@@ -67,34 +67,36 @@ def next_phase(plan: Plan, records: Records) -> int:
     reports that the run is past that phase, the phase is repeated. Workers that are already done are not restarted
     again.
     """
-    index = open_phase(plan, [record for host_records in records.values() for record in host_records])
+    index = last_started_phase(plan, [record for host_records in records.values() for record in host_records])
     names = [phase.name for phase in plan.phases]
     if PhaseName.WORKERS in names[:index] and len(records) > 1:
         workers = names.index(PhaseName.WORKERS)
-        if sum(open_phase(plan, host_records) > workers for host_records in records.values()) == 1:
+        if sum(last_started_phase(plan, host_records) > workers for host_records in records.values()) == 1:
             index = workers
     for host in _ever_late_masters(plan, records):
         if not _is_started(plan, host, records):
             index = min(index, names.index(PhaseName.START))
-        elif names[open_phase(plan, records[host])] is not PhaseName.RELEASE:  # only the others have reached release
+        elif (
+            names[last_started_phase(plan, records[host])] is not PhaseName.RELEASE
+        ):  # only the others have reached release
             index = min(index, names.index(PhaseName.API))
     return index
 
 
-def missed_phases(plan: Plan, records: Records) -> Iterator[Phase]:
+def missed_phases(plan: Plan, records: RecordsByHost) -> Iterator[Phase]:
     """Yield the earlier phases that late masters have not finished, reduced to the steps and queries of those masters.
 
     A late master's own markers show how far it got. They can be trusted for this, because they affect no other host. An
     unreachable master is assumed to have missed every phase.
     """
-    reached = {host: open_phase(plan, records.get(host, ())) for host in late_masters(plan, records)}
+    reached = {host: last_started_phase(plan, records.get(host, ())) for host in late_masters(plan, records)}
     for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
         behind = {host for host, last in reached.items() if last <= index}
         if behind and phase.by_quorum:
             yield without_late(phase, set(plan.masters) - behind).model_copy(update={"note": ""})
 
 
-def first_by_quorum(plan: Plan) -> int:
+def first_quorum_phase(plan: Plan) -> int:
     """Return the index of the first phase that allows a late master, or the number of phases if there is none."""
     return next((index for index, phase in enumerate(plan.phases) if phase.by_quorum), len(plan.phases))
 
@@ -104,27 +106,29 @@ def can_wait(step: Step) -> bool:
     return step.name != StepName.STOP_HOLD
 
 
-def allows_late_now(plan: Plan, records: Records) -> bool:
+def allows_late_now(plan: Plan, records: RecordsByHost) -> bool:
     """Return whether the run has progressed far enough to allow a late master.
 
     All masters must be held first. Any step that stops services is evidence of that, because none runs earlier.
     """
     all_records = [record for host_records in records.values() for record in host_records]
     names = filter(None, (step_name(record.step) for record in all_records))
-    return open_phase(plan, all_records) >= first_by_quorum(plan) and any(name.starts_outage for name in names)
+    return last_started_phase(plan, all_records) >= first_quorum_phase(plan) and any(
+        name.starts_outage for name in names
+    )
 
 
-def may_go_on(plan: Plan, masters: Collection[str]) -> bool:
+def may_continue_with(plan: Plan, masters: Collection[str]) -> bool:
     """Return whether the plan allows late masters, and ``masters`` are a quorum of the restored cluster."""
     return any(phase.by_quorum for phase in plan.phases) and 2 * len(masters) > len(plan.members)
 
 
-def may_go_on_without(plan: Plan, late: Collection[str]) -> bool:
+def may_continue_without(plan: Plan, late: Collection[str]) -> bool:
     """Return whether all hosts in ``late`` are masters, and the remaining masters may serve without them."""
-    return set(late) <= set(plan.masters) and may_go_on(plan, set(plan.masters) - set(late))
+    return set(late) <= set(plan.masters) and may_continue_with(plan, set(plan.masters) - set(late))
 
 
-def options_for(late: Collection[str]) -> list[str]:
+def late_options(late: Collection[str]) -> list[str]:
     """Return the `--late` options with which `resume` continues without these masters."""
     return [word for host in sorted(late) for word in ("--late", host)]
 
@@ -142,19 +146,19 @@ def with_late_advice(
 
     If the run is already a resumed one, `resume --late` also becomes the suggested next command.
     """
-    if not late or not may_go_on_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
+    if not late or not may_continue_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
-    advice = f"with `resume {' '.join(options_for(late))}` the others serve without it for now"
-    next_step = resume(plan.run, *options_for(late)) if is_resumed else error.next_step
+    advice = f"with `resume {' '.join(late_options(late))}` the others serve without it for now"
+    next_step = suggest_resume(plan.run, *late_options(late)) if is_resumed else error.next_step
     return type(error)(with_advice(error.message, advice), next_step)
 
 
-def why_not_late(plan: Plan, records: Records, late: Collection[str]) -> str:
+def late_refusal_reason(plan: Plan, records: RecordsByHost, late: Collection[str]) -> str:
     """Return the reason why the run cannot continue without these masters, or an empty string if it can."""
-    first = first_by_quorum(plan)
+    first = first_quorum_phase(plan)
     if first == len(plan.phases):
         return "only a restore by the manual strategy can, because its cluster refuses old members"
-    if not may_go_on_without(plan, late):
+    if not may_continue_without(plan, late):
         return f"the other masters are not a quorum of the {len(plan.members)} members"
     if allows_late_now(plan, records):
         return ""
@@ -172,7 +176,7 @@ def without_late(phase: Phase, late: Collection[str]) -> Phase:
     """
     if not late:
         return phase
-    steps = [step for step in phase.steps if step.host not in late and step.name not in FREEING]
+    steps = [step for step in phase.steps if step.host not in late and step.name not in RELEASE_STEPS]
     return phase.model_copy(
         update={
             "steps": tuple(
@@ -191,9 +195,9 @@ def without_late(phase: Phase, late: Collection[str]) -> Phase:
 
 
 def _optional_probe_without(probe: Probe | None, hosts: Collection[str]) -> Probe | None:
-    return ask_others(probe, hosts) if probe else None
+    return probe_without_hosts(probe, hosts) if probe else None
 
 
-def ask_others(probe: Probe, hosts: Collection[str]) -> Probe:
+def probe_without_hosts(probe: Probe, hosts: Collection[str]) -> Probe:
     """Return the probe without its queries to these hosts."""
     return probe.model_copy(update={"looks": tuple(query for query in probe.looks if query.host not in hosts)})

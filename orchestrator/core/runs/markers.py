@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Output, SettleResult
 from orchestrator.core.text import to_int
 
-LOOKED = "looked\n"
+QUERY_SEPARATOR = "looked\n"
 """The line that separates the results of actions from the output of a query in the same SSH call."""
 
-Records = Mapping[str, Sequence[ActionRecord]]
+RecordsByHost = Mapping[str, Sequence[ActionRecord]]
 """The markers of one run, by host."""
 
 TIMED_OUT = 124
@@ -60,13 +60,13 @@ def parse_attempts(text: str) -> dict[str, str]:
     return {pair[0]: pair[1] for pair in pairs if len(pair) == 2 and parse_run(pair[0]) and _ATTEMPT.fullmatch(pair[1])}
 
 
-def was_cut_off(exit_code: int) -> bool:
+def was_killed(exit_code: int) -> bool:
     """Return whether the exit status means that a timeout or a signal killed the command."""
     return exit_code == TIMED_OUT or exit_code > _SIGNALLED
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class PartialUpload:
     """The size and sha256 of the part of an uploaded file that a host has received so far."""
 
     size_bytes: int
@@ -94,7 +94,7 @@ def parse_settle(text: str) -> SettleResult:
     raise ValueError("the host's response to settle is incomplete")
 
 
-def parse_acts(text: str) -> tuple[ActionRecord, ...]:
+def parse_action_records(text: str) -> tuple[ActionRecord, ...]:
     """Parse the `act STEP ATTEMPT STATE EXIT` lines that ``settle`` and ``observe/run.sh`` print.
 
     A step with an unreadable result counts as having died. Other lines are skipped.
@@ -106,17 +106,17 @@ def parse_acts(text: str) -> tuple[ActionRecord, ...]:
         try:
             records.append(_record(*words[1:]))
         except (ValueError, TypeError):
-            records.append(ActionRecord(words[1], number(words[2]), ActionState.DIED, None))
+            records.append(ActionRecord(words[1], attempt_number(words[2]), ActionState.DIED, None))
     return tuple(records)
 
 
-def parse_acted(output: Output) -> tuple[ActionOutcome, ...]:
+def parse_action_output(output: Output) -> tuple[ActionOutcome, ...]:
     """Parse the output of the shell function ``act``, and of the query that followed it, if any.
 
     The query's output is attached to the last outcome. Raises ValueError.
     """
-    action_output, separator, query_stdout = output.stdout.partition(f"\n{LOOKED}".encode())
-    outcomes = parse_ends(action_output.decode("utf-8", "replace"))
+    action_output, separator, query_stdout = output.stdout.partition(f"\n{QUERY_SEPARATOR}".encode())
+    outcomes = parse_outcomes(action_output.decode("utf-8", "replace"))
     if separator and outcomes:
         return (
             *outcomes[:-1],
@@ -125,7 +125,7 @@ def parse_acted(output: Output) -> tuple[ActionOutcome, ...]:
     return outcomes
 
 
-def parse_ends(text: str) -> tuple[ActionOutcome, ...]:
+def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
     """Parse the output of the shell function ``act`` into the outcome of each action.
 
     Return nothing if an action is still waiting or running. Raises ValueError.
@@ -142,7 +142,7 @@ def parse_ends(text: str) -> tuple[ActionOutcome, ...]:
                     ActionOutcome(ActionResult.DIED, None, log, "it began but did not end, and no longer runs")
                 )
             case ["fenced", newer]:
-                outcomes.append(ActionOutcome(ActionResult.FENCED, detail=fenced(newer)))
+                outcomes.append(ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer)))
             case ["waiting" | "running", "-"]:
                 return ()
             case ["refused"]:
@@ -152,7 +152,7 @@ def parse_ends(text: str) -> tuple[ActionOutcome, ...]:
     return tuple(outcomes)
 
 
-def parse_part(text: str) -> Part | ActionOutcome:
+def parse_upload_state(text: str) -> PartialUpload | ActionOutcome:
     """Parse the output of the shell functions ``part`` and ``finish``.
 
     Return the partial file from which the upload continues, or the outcome of the upload. Raises ValueError.
@@ -160,32 +160,32 @@ def parse_part(text: str) -> Part | ActionOutcome:
     for words in _split_words(text):
         match words:
             case ["have", size_bytes, sha256]:
-                return Part(int(size_bytes), sha256)
+                return PartialUpload(int(size_bytes), sha256)
             case ["whole"]:
                 return ActionOutcome(ActionResult.DONE, 0)
             case ["wrong", sha256]:
                 return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {sha256}")
             case ["fenced", newer]:
-                return ActionOutcome(ActionResult.FENCED, detail=fenced(newer))
+                return ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer))
             case ["busy"]:
                 return ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")
     raise ValueError("the host's response has no state of the push")
 
 
-def fenced(newer: str) -> str:
+def fenced_message(newer: str) -> str:
     """Return the message that a newer attempt has locked this attempt out of a host."""
     return f"attempt {newer} has taken over this host"
 
 
-def is_later(attempt: str, current: str) -> bool:
+def supersedes(attempt: str, current: str) -> bool:
     """Return whether ``attempt`` locks out the attempt ``current``.
 
     ``attempt`` is the newest attempt that a host knows, as NUMBER-NONCE, or empty if there is none.
     """
-    return attempt != current and number(attempt) >= number(current)
+    return attempt != current and attempt_number(attempt) >= attempt_number(current)
 
 
-def number(attempt: str) -> int:
+def attempt_number(attempt: str) -> int:
     """Return the number in an attempt id of the form NUMBER-NONCE, or 0 if there is none."""
     return to_int(attempt.partition("-")[0])
 
@@ -197,7 +197,7 @@ def _split_words(text: str) -> list[list[str]]:
 def _record(step: str, attempt: str, state: str, code: str) -> ActionRecord:
     if not _ATTEMPT.fullmatch(attempt):
         raise ValueError(f"{attempt!r} is not an attempt")
-    return ActionRecord(step, number(attempt), ActionState(state), None if code == "-" else int(code))
+    return ActionRecord(step, attempt_number(attempt), ActionState(state), None if code == "-" else int(code))
 
 
 def _exit_outcome(code: int, log: str) -> ActionOutcome:

@@ -7,22 +7,22 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.step_name import PhaseName, phase_of
-from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.status import blank_masters, is_released
+from orchestrator.core.model.step_name import PhaseName, step_phase
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.runs.status import is_released, masters_without_markers
 
-KEEPS_DATA = ("restore", "rollback", "abort", "join", "put-back")
+KINDS_THAT_KEEP_DATA = ("restore", "rollback", "abort", "join", "put-back")
 """The kinds of run that leave old data or files on the masters, until a finish deletes them."""
-UNDOS = ("abort", "rollback")
+UNDO_KINDS = ("abort", "rollback")
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class ObservedRun:
     """A run as the masters report it: its plan, its markers, and the id of the run that has undone it, if any."""
 
     plan: Plan
-    records: Records
+    records: RecordsByHost
     undone_by: str = ""
 
 
@@ -42,7 +42,7 @@ class PastRun:
     stopped_in: str = ""
     undone_by: str = ""
     finished_by: str = ""
-    can: tuple[str, ...] = ()
+    commands: tuple[str, ...] = ()
     superseded_by: tuple[str, ...] = ()
 
 
@@ -57,13 +57,13 @@ class RunHistory:
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
 
-def had_plan(records: Records) -> bool:
+def had_plan(records: RecordsByHost) -> bool:
     """Return whether a step of a plan has started. Backups, salvages and rehearsals leave markers but have no plan."""
     phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage stages etcd, too
     return any(record.step.partition(".")[0] in phases for host_records in records.values() for record in host_records)
 
 
-def past_runs(observed: Sequence[Seen], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
+def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
     """Work out what can still be done with each run. The runs are given and returned newest first.
 
     An unreadable run may have been a restore, so it counts as superseding all earlier runs.
@@ -75,7 +75,7 @@ def past_runs(observed: Sequence[Seen], unreadable: Collection[str] = ()) -> tup
     later_restores: tuple[str, ...] = ()
     for run in observed:
         plan, stopped_in, finished_by = run.plan, _stopped_in(run), finished.get(run.plan.run, "")
-        keeps_data = plan.kind in KEEPS_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
+        keeps_data = plan.kind in KINDS_THAT_KEEP_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
         has_leftovers = keeps_data and not (stopped_in or run.undone_by or finished_by)
         superseded_by = tuple(sorted({*later_restores, *(name for name in unreadable if name > plan.run)}))
         can_roll_back = has_leftovers and not superseded_by and _can_roll_back(run)
@@ -87,15 +87,15 @@ def past_runs(observed: Sequence[Seen], unreadable: Collection[str] = ()) -> tup
     return tuple(runs)
 
 
-def finished_with(run: PastRun, runs: Sequence[PastRun], *, sweeps: bool) -> tuple[str, ...]:
+def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier_undos: bool) -> tuple[str, ...]:
     """Return the other runs whose files a finish of this run deletes.
 
     These are the runs that it has undone or taken over. ``include_earlier_undos`` adds all earlier aborts and rollbacks
     and the runs that they have undone, because no command can use their files any more.
     """
     by_name = {other.plan.run: other for other in runs}
-    earlier = runs[runs.index(run) + 1 :] if sweeps else ()
-    undos = [other for other in earlier if other.plan.kind in UNDOS and "finish" in other.can]
+    earlier = runs[runs.index(run) + 1 :] if include_earlier_undos else ()
+    undos = [other for other in earlier if other.plan.kind in UNDO_KINDS and "finish" in other.commands]
     names: list[str] = []
     for name in (run.plan.undoes, *(undo.plan.run for undo in undos)):
         while name and name not in (run.plan.run, *names):
@@ -112,24 +112,24 @@ def _finished_by(finish: Plan) -> Iterator[str]:
             yield str(name)
 
 
-def _can_roll_back(run: Seen) -> bool:
+def _can_roll_back(run: ObservedRun) -> bool:
     """Return whether the run can be rolled back: the old cluster had a quorum, and no master was replaced since."""
     if run.plan.kind == "restore":
-        return run.plan.had_quorum and not blank_masters(run.plan, run.records)
+        return run.plan.had_quorum and not masters_without_markers(run.plan, run.records)
     return run.plan.kind == "put-back"
 
 
-def _is_in_effect(run: Seen, kinds: Mapping[str, str]) -> bool:
+def _is_in_effect(run: ObservedRun, kinds: Mapping[str, str]) -> bool:
     """Return whether the run is a restore that has replaced the cluster's data and was not undone."""
     has_started = any(
-        phase_of(record.step) is PhaseName.START for records in run.records.values() for record in records
+        step_phase(record.step) is PhaseName.START for records in run.records.values() for record in records
     )
-    return run.plan.kind == "restore" and has_started and kinds.get(run.undone_by) not in UNDOS
+    return run.plan.kind == "restore" and has_started and kinds.get(run.undone_by) not in UNDO_KINDS
 
 
-def _stopped_in(run: Seen) -> str:
+def _stopped_in(run: ObservedRun) -> str:
     """Return the phase that the run did not complete, or an empty string if the run is complete."""
     if is_released(run.plan, run.records):
         return ""
     all_records = [record for records in run.records.values() for record in records]
-    return run.plan.phases[open_phase(run.plan, all_records)].name.value
+    return run.plan.phases[last_started_phase(run.plan, all_records)].name.value

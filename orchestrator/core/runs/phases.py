@@ -35,7 +35,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.model.hooks import BEGUN
+from orchestrator.core.model.hooks import BEGUN_SUFFIX
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -70,12 +70,12 @@ PHASES: dict[PhaseName, PhaseRule] = {
 }
 
 
-def open_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
+def last_started_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
     """Return the index of the last phase in which a step has started, or 0 if none has.
 
     A phase starts only after the barrier of the previous phase, so all earlier phases are done.
     """
-    begun = {record.step.removesuffix(BEGUN) for record in records}
+    begun = {record.step.removesuffix(BEGUN_SUFFIX) for record in records}
     last = 0
     for index, phase in enumerate(plan.phases):
         if any(step.name in begun for step in phase.steps):

@@ -10,14 +10,14 @@ from enum import StrEnum
 from itertools import pairwise
 
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
-from orchestrator.core.model.outcome import ActionRecord, ActionResult, ActionState, Answer, ProbeVerdict
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
+from orchestrator.core.model.outcome import ActionRecord, ActionResult, ActionState, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Phase, Plan, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName, step_name
-from orchestrator.core.runs.markers import was_cut_off
-from orchestrator.core.runs.result import StepEnd
+from orchestrator.core.runs.markers import was_killed
+from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import MAX_LISTED, one_per_line, truncate_list, with_advice
-from orchestrator.core.timeouts import SLOW_REMEDY, STAGGER_S
+from orchestrator.core.timeouts import SLOW_HOST_ADVICE, STAGGER_S
 from orchestrator.errors import (
     HaltedError,
     LockedError,
@@ -32,7 +32,7 @@ CLAIMED_BY_ANOTHER = 11
 """The exit status of templates/host/claim/take.sh if another run holds the host."""
 
 
-class Before(StrEnum):
+class PriorResult(StrEnum):
     """The result of a step in earlier attempts, according to its markers."""
 
     NEVER = "never"
@@ -41,28 +41,28 @@ class Before(StrEnum):
     DIED = "died"
 
 
-def records_of(step: Step, records: Mapping[str, Sequence[ActionRecord]]) -> Sequence[ActionRecord]:
+def records_for_step(step: Step, records: Mapping[str, Sequence[ActionRecord]]) -> Sequence[ActionRecord]:
     """Return the markers that concern a step: those on its host, or those on all hosts for a laptop hook."""
     if isinstance(step.act, LocalHook):
         return [record for host_records in records.values() for record in host_records]
     return records.get(step.host, ())
 
 
-def judge_past(step: Step, records: Sequence[ActionRecord]) -> Before:
+def judge_past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
     """Return the step's result in earlier attempts. The newest attempt that started the step decides."""
     if isinstance(step.act, Hook | LocalHook):
         return _judge_hook(step, records)
     step_records = sorted((record for record in records if record.step == step.name), key=lambda record: record.attempt)
     begun = [record for record in step_records if record.state is not ActionState.WAITING]
     if not begun:
-        return Before.NEVER
+        return PriorResult.NEVER
     last = begun[-1]
     if last.state is ActionState.ENDED:
-        return Before.DONE if last.exit_code == 0 else Before.FAILED
-    return Before.DIED
+        return PriorResult.DONE if last.exit_code == 0 else PriorResult.FAILED
+    return PriorResult.DIED
 
 
-def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> Before:
+def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
     """Return a hook's result in earlier attempts.
 
     A hook counts as failed only if it reported a failure itself. An interrupted hook has an unknown result, and counts
@@ -71,7 +71,7 @@ def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> Before:
     begun = [
         record
         for record in records
-        if record.step in (step.name, step.name + BEGUN) and record.state is not ActionState.WAITING
+        if record.step in (step.name, step.name + BEGUN_SUFFIX) and record.state is not ActionState.WAITING
     ]
     newest = max((record.attempt for record in begun), default=0)
     exit_codes = [
@@ -80,35 +80,35 @@ def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> Before:
         if record.attempt == newest and record.step == step.name and record.state is ActionState.ENDED
     ]
     if not exit_codes or exit_codes[0] is None:
-        return Before.DIED if begun else Before.NEVER
-    if was_cut_off(exit_codes[0]):
-        return Before.DIED
-    return Before.FAILED if exit_codes[0] else Before.DONE
+        return PriorResult.DIED if begun else PriorResult.NEVER
+    if was_killed(exit_codes[0]):
+        return PriorResult.DIED
+    return PriorResult.FAILED if exit_codes[0] else PriorResult.DONE
 
 
-def refusal(step: Step, past: Before) -> str:
+def rerun_refusal(step: Step, past: PriorResult) -> str:
     """Return the reason why the step must not run again, or an empty string if it may."""
-    if past in (Before.NEVER, Before.DONE) or step.rerunnable or isinstance(step.act, Push):
+    if past in (PriorResult.NEVER, PriorResult.DONE) or step.rerunnable or isinstance(step.act, Push):
         return ""
     if isinstance(step.act, Hook | LocalHook):
         reason = "it began in an earlier attempt and its result is unknown: check what it has done"
-        return reason if past is Before.DIED else ""
+        return reason if past is PriorResult.DIED else ""
     return f"it {past} in an earlier attempt, and running it again is not safe: check the host, then roll back"
 
 
-def is_confirmed(step: Step, past: Before, answers: frozenset[str]) -> bool:
+def is_confirmed(step: Step, past: PriorResult, answers: frozenset[str]) -> bool:
     """Return whether the operator has confirmed that the work of a failed or interrupted hook is done.
 
     ``answers`` are the confirmation options on the command line. A hook that never started cannot be skipped.
     """
     return (
         isinstance(step.act, Hook | LocalHook)
-        and past in (Before.FAILED, Before.DIED)
+        and past in (PriorResult.FAILED, PriorResult.DIED)
         and step.act.answer_flag in answers
     )
 
 
-def by_host(steps: Sequence[Step]) -> list[list[Step]]:
+def group_by_host(steps: Sequence[Step]) -> list[list[Step]]:
     """Group the steps by host, keeping their order."""
     hosts: dict[str, list[Step]] = {}
     for step in steps:
@@ -116,7 +116,7 @@ def by_host(steps: Sequence[Step]) -> list[list[Step]]:
     return list(hosts.values())
 
 
-def rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
+def phase_rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
     """Split the phase into consecutive rounds, within which hosts may work in parallel.
 
     Yield each round's steps, and the maximum number of seconds for which a host waits for the previous host.
@@ -142,7 +142,7 @@ def _staggered(steps: Sequence[Step]) -> Iterator[tuple[Sequence[Step], float]]:
     yield [step for host_steps in waiting.values() for step in host_steps], STAGGER_S
 
 
-def travel_together(
+def batchable_step_count(
     steps: Sequence[Step], records: Mapping[str, Sequence[ActionRecord]], *, time_has_passed: bool
 ) -> int:
     """Return how many of the next steps fit into one SSH call.
@@ -154,20 +154,20 @@ def travel_together(
     for previous, step in pairwise(steps):
         waits = previous.done_if is not None and previous.done_if.wait_s > 0
         needs_probe = time_has_passed and (step.done_if is not None or step.requires is not None)
-        is_new = judge_past(step, records_of(step, records)) is Before.NEVER and not step.repairs
+        is_new = judge_past(step, records_for_step(step, records)) is PriorResult.NEVER and not step.repairs
         if (
             waits
             or needs_probe
             or not is_new
             or previous.host != step.host
-            or not (is_plain(previous) and is_plain(step))
+            or not (is_plain_command(previous) and is_plain_command(step))
         ):
             break
         count += 1
     return count
 
 
-def look_after(step: Step, phase: Phase) -> Query | None:
+def trailing_query(step: Step, phase: Phase) -> Query | None:
     """Return the query to send in the same SSH call as the step, if there is exactly one.
 
     This is the query that waits for the step's effect or, after the host's last step, the host's query in the barrier.
@@ -179,10 +179,10 @@ def look_after(step: Step, phase: Phase) -> Query | None:
         host_steps = [other for other in phase.steps if other.host == step.host]
         if step == host_steps[-1]:
             queries = [query for query in phase.barrier.looks if query.host == step.host]
-    return queries[0] if len(queries) == 1 and is_plain(step) else None
+    return queries[0] if len(queries) == 1 and is_plain_command(step) else None
 
 
-def is_plain(step: Step) -> bool:
+def is_plain_command(step: Step) -> bool:
     """Return whether the step's action is an ordinary command or script on its host."""
     return isinstance(step.act, Exec | Script)
 
@@ -205,22 +205,26 @@ def batches(steps: Sequence[Step], size: int) -> Iterator[Sequence[Step]]:
         yield steps[start : start + size]
 
 
-def failure_of(phase: PhaseName, failures: Sequence[StepEnd], run: str) -> OrchestratorError:
+def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: str) -> OrchestratorError:
     """Return the error for failed steps. It lists what each host reported, and its type determines the exit code."""
     text = one_per_line(phase, truncate_list([str(result) for result in failures]))
-    has_unreachable = any(result.answer is Answer.UNKNOWN for result in failures)
+    has_unreachable = any(result.answer is ProbeAnswer.UNKNOWN for result in failures)
     if phase is PhaseName.CLAIM:
         if CLAIMED_BY_ANOTHER in {result.outcome.exit_code for result in failures if result.outcome}:
             return LockedError(text, suggest_command("status"))
-        return UnreachableError(text, resume(run)) if has_unreachable else OrchestratorError(text, resume(run))
+        return (
+            UnreachableError(text, suggest_resume(run))
+            if has_unreachable
+            else OrchestratorError(text, suggest_resume(run))
+        )
     if phase is PhaseName.START and not has_unreachable and any(result.is_unproven for result in failures):
         return _unproven_error(text, run)
-    unreachable = [host for result in failures for host in result.silent]
+    unreachable = [host for result in failures for host in result.unreachable]
     slow = [host for result in failures for host in result.slow]
     return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
 
 
-def _hook_error(text: str, failures: Sequence[StepEnd], run: str) -> HaltedError | None:
+def _hook_error(text: str, failures: Sequence[StepResult], run: str) -> HaltedError | None:
     """Return the error for a failed hook, or None if no hook failed.
 
     The error suggests `resume`, which runs the hook again. After an interrupted hook it suggests no command, because
@@ -228,24 +232,26 @@ def _hook_error(text: str, failures: Sequence[StepEnd], run: str) -> HaltedError
     """
     flag, is_in_doubt = "", False
     for result in failures:
-        if not isinstance(result.step.act, Hook | LocalHook) or result.answer is Answer.UNKNOWN:
+        if not isinstance(result.step.act, Hook | LocalHook) or result.answer is ProbeAnswer.UNKNOWN:
             continue
         flag, outcome = result.step.act.answer_flag, result.outcome
         reported_failure = (
-            outcome is not None and outcome.result is ActionResult.FAILED and not was_cut_off(outcome.exit_code or 0)
+            outcome is not None and outcome.result is ActionResult.FAILED and not was_killed(outcome.exit_code or 0)
         )
         is_in_doubt = is_in_doubt or not (reported_failure or result.step.rerunnable)
     if is_in_doubt:
         return HaltedError(with_advice(text, f"check what it did, and resume with {flag} once its work is done"))
     if flag:
-        return HaltedError(with_advice(text, f"`resume` runs it again, and with {flag} skips it as done"), resume(run))
+        return HaltedError(
+            with_advice(text, f"`resume` runs it again, and with {flag} skips it as done"), suggest_resume(run)
+        )
     return None
 
 
 def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:
     """Return the error for a barrier that did not open."""
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
-    if phase is PhaseName.START and verdict.answer is not Answer.UNKNOWN:
+    if phase is PhaseName.START and verdict.answer is not ProbeAnswer.UNKNOWN:
         return _unproven_error(text, run)
     return _halted_error(phase, text, run, verdict.unreachable, verdict.slow)
 
@@ -256,13 +262,13 @@ def _halted_error(
     """Return the error for a run that can be resumed, with advice on slow and unreachable hosts."""
     flags = " ".join(f"--without {host}" for host in dict.fromkeys(unreachable) if host not in slow)
     if slow:
-        text = with_advice(text, SLOW_REMEDY)
+        text = with_advice(text, SLOW_HOST_ADVICE)
     if flags and phase is not PhaseName.RELEASE:
         text = with_advice(text, f"`resume` continues when all hosts respond; if one is lost for good, add {flags}")
-    return HaltedError(text, resume(run))
+    return HaltedError(text, suggest_resume(run))
 
 
-def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: bool) -> HaltedError:
+def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resumed: bool) -> HaltedError:
     """Return the error for hosts that failed in the workers phase.
 
     If a worker is still unreachable in a resumed run, the suggested command skips it. `restart-workers` can restart
@@ -275,14 +281,14 @@ def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: b
         flags = " ".join(f"--without {result.step.host}" for result in failed[:MAX_LISTED])
         text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
-    skipped += [result.step.host for result in failed if is_resumed and result.answer is Answer.UNKNOWN]
-    return HaltedError(text, resume(plan.run, *(word for host in skipped for word in ("--without", host))))
+    skipped += [result.step.host for result in failed if is_resumed and result.answer is ProbeAnswer.UNKNOWN]
+    return HaltedError(text, suggest_resume(plan.run, *(word for host in skipped for word in ("--without", host))))
 
 
-def resume(run: str, *flags: str) -> NextStep:
+def suggest_resume(run: str, *flags: str) -> NextStep:
     """Return the suggestion to resume the run with these options."""
     return suggest_command("resume", run, *flags)
 
 
 def _unproven_error(text: str, run: str) -> UnprovenError:
-    return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), resume(run))
+    return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), suggest_resume(run))

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.proof import Proof
 from orchestrator.errors import NextStep
 
 
 @dataclass(frozen=True, slots=True)
-class StepEnd:
+class StepResult:
     """The result of a step.
 
     Attributes:
@@ -24,15 +24,15 @@ class StepEnd:
 
     step: Step
     ok: bool
-    answer: Answer = Answer.YES
+    answer: ProbeAnswer = ProbeAnswer.YES
     reason: str = ""
     outcome: ActionOutcome | None = None
-    silent: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
     is_repeat: bool = False
 
     @classmethod
-    def refused(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepEnd:
+    def from_failed_probe(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepResult:
         """Create the result of a step whose probe did not pass."""
         reasons = (reason if host == step.host else f"{host}: {reason}" for host, reason in verdict.reasons.items())
         return cls(
@@ -40,14 +40,16 @@ class StepEnd:
         )
 
     @classmethod
-    def failed(cls, step: Step, outcome: ActionOutcome) -> StepEnd:
+    def from_failed_action(cls, step: Step, outcome: ActionOutcome) -> StepResult:
         """Create the result of a step whose action failed or did not finish."""
-        answer, unreachable = (Answer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (Answer.NO, ())
+        answer, unreachable = (
+            (ProbeAnswer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (ProbeAnswer.NO, ())
+        )
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
         return cls(step, False, answer, f"{outcome.result}{code}: {outcome.last_line}", outcome, unreachable)
 
     @property
-    def act_failed(self) -> bool:
+    def action_failed(self) -> bool:
         """Whether the action itself failed, on a host that is reachable."""
         return self.outcome is not None and self.outcome.result not in (ActionResult.DONE, ActionResult.LOST)
 
@@ -55,14 +57,16 @@ class StepEnd:
     def is_unproven(self) -> bool:
         """Whether the action succeeded but its probe did not pass, or a probe found that waiting will not help."""
         action_done = self.outcome is not None and self.outcome.result is ActionResult.DONE
-        return not self.ok and self.answer is not Answer.UNKNOWN and (action_done or self.answer is Answer.WRONG)
+        return (
+            not self.ok and self.answer is not ProbeAnswer.UNKNOWN and (action_done or self.answer is ProbeAnswer.WRONG)
+        )
 
     def __str__(self) -> str:
         return f"{self.step.id}: {self.reason}"
 
 
 @dataclass(slots=True)
-class Result:
+class RunResult:
     """The result of a finished run. Points in time are seconds on the coordinator's clock.
 
     Attributes:

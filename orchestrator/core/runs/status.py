@@ -10,14 +10,21 @@ from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Phase, Plan, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.runs.late import FREEING, can_wait, first_by_quorum, late_masters, missed_phases, next_phase
-from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.progress import Before, by_host, judge_past, records_of
+from orchestrator.core.runs.late import (
+    RELEASE_STEPS,
+    can_wait,
+    first_quorum_phase,
+    late_masters,
+    missed_phases,
+    next_phase,
+)
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.runs.progress import PriorResult, group_by_host, judge_past, records_for_step
 from orchestrator.core.text import join_names
 
 
-class State(StrEnum):
+class ProgressState(StrEnum):
     """The state of a host, or of all hosts, in a phase."""
 
     DONE = "done"
@@ -36,16 +43,19 @@ class PhaseState:
     """
 
     phase: Phase
-    hosts: Mapping[State, tuple[str, ...]]
+    hosts: Mapping[ProgressState, tuple[str, ...]]
     reasons: Mapping[str, str]
 
     @property
-    def state(self) -> State:
+    def state(self) -> ProgressState:
         """The state of the whole phase, which is the most urgent state among its hosts."""
-        return next((state for state in (State.DOUBT, State.RUNNING, State.LEFT) if self.hosts[state]), State.DONE)
+        return next(
+            (state for state in (ProgressState.DOUBT, ProgressState.RUNNING, ProgressState.LEFT) if self.hosts[state]),
+            ProgressState.DONE,
+        )
 
 
-def is_released(plan: Plan, records: Records) -> bool:
+def is_released(plan: Plan, records: RecordsByHost) -> bool:
     """Return whether the run is complete, because it has released every master that has markers of it.
 
     A master that was replaced after the run has no markers. An unreachable master is ignored. If it still has the run's
@@ -53,37 +63,39 @@ def is_released(plan: Plan, records: Records) -> bool:
     """
     release = plan.phase(PhaseName.RELEASE)
     steps = release.steps if release else ()
-    release_steps = [step for step in steps if step.name in FREEING and records.get(step.host)]
+    release_steps = [step for step in steps if step.name in RELEASE_STEPS and records.get(step.host)]
     return bool(release_steps) and all(
         any(record.step == step.name and record.exit_code == 0 for record in records[step.host])
         for step in release_steps
     )
 
 
-def blank_masters(plan: Plan, records: Records) -> tuple[str, ...]:
+def masters_without_markers(plan: Plan, records: RecordsByHost) -> tuple[str, ...]:
     """Return the reachable masters that have no marker of the run's claim step."""
     reachable = [host for host in plan.masters if host in records]
     return tuple(host for host in reachable if all(record.step != StepName.CLAIM_TAKE for record in records[host]))
 
 
-def replaced_masters(plan: Plan, records: Records) -> tuple[str, ...]:
+def replaced_masters(plan: Plan, records: RecordsByHost) -> tuple[str, ...]:
     """Return the masters that were replaced after the run had started all masters.
 
     Such a master has no markers of the run. A majority of the masters must report that the run got this far, because a
     minority could have forged its markers. Late masters are excluded: they were never started, so they may still have
     the old data.
     """
-    blank = blank_masters(plan, records)
+    blank = masters_without_markers(plan, records)
     others = [host for host in plan.masters if host in records and host not in blank]
     api = plan.phase(PhaseName.API)
     api_steps = [step for step in (api.steps if api else ()) if step.host in others]
-    api_is_done = bool(api_steps) and all(judge_past(step, records[step.host]) is Before.DONE for step in api_steps)
+    api_is_done = bool(api_steps) and all(
+        judge_past(step, records[step.host]) is PriorResult.DONE for step in api_steps
+    )
     if 2 * len(others) <= len(plan.masters) or not (api_is_done or is_released(plan, records)):
         return ()
     return tuple(host for host in blank if host not in late_masters(plan, records))
 
 
-def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
+def phase_states(plan: Plan, records: RecordsByHost) -> tuple[PhaseState, ...]:
     """Return the state of every phase of the plan.
 
     A phase starts only after the barrier of the previous phase, so all phases before the current one are done, except
@@ -100,50 +112,50 @@ def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
 
 
 def _earlier_phase_state(phase: Phase, late: PhaseState | None) -> PhaseState:
-    states = late.hosts if late else dict.fromkeys(State, ())
-    behind = {host for state, hosts in states.items() if state is not State.DONE for host in hosts}
+    states = late.hosts if late else dict.fromkeys(ProgressState, ())
+    behind = {host for state, hosts in states.items() if state is not ProgressState.DONE for host in hosts}
     done = tuple(dict.fromkeys(step.host for step in phase.steps if step.host not in behind))
-    return PhaseState(phase, {**states, State.DONE: done}, late.reasons if late else {})
+    return PhaseState(phase, {**states, ProgressState.DONE: done}, late.reasons if late else {})
 
 
-def _state_from_markers(phase: Phase, records: Records) -> PhaseState:
-    hosts_by_state: dict[State, list[str]] = {state: [] for state in State}
+def _state_from_markers(phase: Phase, records: RecordsByHost) -> PhaseState:
+    hosts_by_state: dict[ProgressState, list[str]] = {state: [] for state in ProgressState}
     reasons: dict[str, str] = {}
-    for steps in by_host(phase.steps):
+    for steps in group_by_host(phase.steps):
         host = steps[0].host
         state, reason = _host_state(steps, records)
         hosts_by_state[state].append(host)
         if reason:
             reasons[host] = reason
     if not phase.steps:
-        hosts_by_state[State.LEFT].append("the barrier")
+        hosts_by_state[ProgressState.LEFT].append("the barrier")
     return PhaseState(phase, {state: tuple(hosts) for state, hosts in hosts_by_state.items()}, reasons)
 
 
-def _host_state(steps: Sequence[Step], records_by_host: Records) -> tuple[State, str]:
+def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[ProgressState, str]:
     """Return the state of the host's first unfinished step, and a reason that names the step."""
     for index, step in enumerate(steps):
-        records = records_of(step, records_by_host)
+        records = records_for_step(step, records_by_host)
         match judge_past(step, records):
-            case Before.DONE:
+            case PriorResult.DONE:
                 continue
-            case Before.FAILED:
+            case PriorResult.FAILED:
                 code = max(
                     (record for record in records if record.step == step.name), key=lambda record: record.attempt
                 ).exit_code
-                return State.DOUBT, f"{step.name} failed with exit status {code}"
-            case Before.DIED if any(
+                return ProgressState.DOUBT, f"{step.name} failed with exit status {code}"
+            case PriorResult.DIED if any(
                 record.step == step.name and record.state is ActionState.RUNNING for record in records
             ):
-                return State.RUNNING, f"{step.name} is running"
-            case Before.DIED:
-                return State.DOUBT, f"{step.name} began but did not end"
-            case Before.NEVER:
-                return State.LEFT, f"next is {step.name}" if index else ""
-    return State.DONE, ""
+                return ProgressState.RUNNING, f"{step.name} is running"
+            case PriorResult.DIED:
+                return ProgressState.DOUBT, f"{step.name} began but did not end"
+            case PriorResult.NEVER:
+                return ProgressState.LEFT, f"next is {step.name}" if index else ""
+    return ProgressState.DONE, ""
 
 
-def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> dict[str, str]:
+def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str] = ()) -> dict[str, str]:
     """Return a message for each master that lacks a marker which it must have.
 
     A phase starts only after the barrier of the previous phase, so the markers of all earlier phases must exist. If one
@@ -154,10 +166,10 @@ def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> di
     in which it fell behind. A master that was replaced after the restore was proven needs none at all, because the
     remaining steps do not depend on its data.
     """
-    checked = set(plan.masters) - set(unasked) - set(replaced_masters(plan, records))
+    checked = set(plan.masters) - set(excluded) - set(replaced_masters(plan, records))
     late = late_masters(plan, records)
-    reached = {host: open_phase(plan, host_records) for host, host_records in records.items()}
-    first, last = first_by_quorum(plan), max(reached.values(), default=0)
+    reached = {host: last_started_phase(plan, host_records) for host, host_records in records.items()}
+    first, last = first_quorum_phase(plan), max(reached.values(), default=0)
     furthest = join_names([host for host, index in reached.items() if index == last])
     messages: dict[str, str] = {}
     for index, phase in enumerate(plan.phases[:last]):
@@ -167,7 +179,7 @@ def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> di
             is_late = step.host in late and can_wait(step) and index >= max(reached.get(step.host, 0), first)
             if may_have_no_marker or is_late or step.host not in checked or step.host in messages:
                 continue
-            if judge_past(step, records.get(step.host, ())) is not Before.DONE:
+            if judge_past(step, records.get(step.host, ())) is not PriorResult.DONE:
                 problem = f"{step.name} was done, but its marker is missing"
                 messages[step.host] = (
                     f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are made up"

@@ -13,8 +13,8 @@ from typing import Any
 
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.step_name import PhaseName, phase_of, step_name
-from orchestrator.core.runs.markers import number
+from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
+from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.text import format_utc
 
 Event = Mapping[str, Any]
@@ -23,7 +23,7 @@ _TIME = re.compile(r"([0-9]{9,11}) ([A-Za-z0-9._-]{1,200})/([0-9]{1,9}(?:-[a-z0-
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class StepSpan:
     """One attempt at one step on one host. Times are Unix times, and ``ended_s`` is None if no end is known."""
 
     host: str
@@ -54,15 +54,15 @@ class Outage:
         return max(0.0, (self.ended_s or now_s) - self.began_s - self.paused_s)
 
 
-def seconds_of(event: Event) -> float | None:
+def event_time(event: Event) -> float | None:
     """Return the event's Unix time, or None if its line in the journal is damaged."""
     try:
-        return moment(str(event.get("at_utc")))
+        return to_unix_time(str(event.get("at_utc")))
     except ValueError:
         return None
 
 
-def moment(text: str) -> float:
+def to_unix_time(text: str) -> float:
     """Convert a timestamp such as `2026-11-22T03:10:07Z` to a Unix time. Raises ValueError."""
     return datetime.fromisoformat(text).timestamp()
 
@@ -81,38 +81,40 @@ def marker_events(host: str, times: str, records: Sequence[ActionRecord], ahead_
             if marker == "started":
                 yield {**event, "kind": "step-started"}
             else:
-                yield {**event, "kind": "step-ended", "ok": codes.get((step, number(attempt))) == 0}
+                yield {**event, "kind": "step-ended", "ok": codes.get((step, attempt_number(attempt))) == 0}
 
 
-def in_time(events: Iterable[Event]) -> tuple[Event, ...]:
+def sort_events(events: Iterable[Event]) -> tuple[Event, ...]:
     """Sort the events by time. Within one second, the ends of steps come last."""
-    return tuple(sorted(events, key=lambda event: (seconds_of(event) or 0, event.get("kind") == "step-ended")))
+    return tuple(sorted(events, key=lambda event: (event_time(event) or 0, event.get("kind") == "step-ended")))
 
 
-def all_attempts(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
+def merge_events(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
     """Merge this laptop's journal with the marker events of the attempts that other laptops made."""
     local_events = [event for event in journal if "at_utc" in event]
     local_attempts = {event.get("attempt") for event in local_events}
-    return in_time((*local_events, *(event for event in markers if event["attempt"] not in local_attempts)))
+    return sort_events((*local_events, *(event for event in markers if event["attempt"] not in local_attempts)))
 
 
-def spans(events: Iterable[Event]) -> tuple[Span, ...]:
+def step_spans(events: Iterable[Event]) -> tuple[StepSpan, ...]:
     """Return a span for each started step, in the order in which the steps started."""
-    by_attempt: dict[tuple[str, str], Span] = {}
+    by_attempt: dict[tuple[str, str], StepSpan] = {}
     for event in events:
-        at_s, (step, _, host) = seconds_of(event), str(event.get("step", "")).partition("/")
+        at_s, (step, _, host) = event_time(event), str(event.get("step", "")).partition("/")
         key = str(event.get("step")), str(event.get("attempt"))
         if at_s is None or not host:
             continue
         if event["kind"] == "step-started":
-            by_attempt[key] = Span(host, step, key[1], at_s)
+            by_attempt[key] = StepSpan(host, step, key[1], at_s)
         elif event["kind"] == "step-ended" and key in by_attempt:
             began_s, ok = by_attempt[key].began_s, bool(event.get("ok"))
-            by_attempt[key] = Span(host, step, key[1], began_s, max(at_s, began_s), ok, str(event.get("reason", "")))
+            by_attempt[key] = StepSpan(
+                host, step, key[1], began_s, max(at_s, began_s), ok, str(event.get("reason", ""))
+            )
     return tuple(by_attempt.values())
 
 
-def outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
+def find_outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
     """Return the outage of a run, or None if the run has stopped nothing.
 
     The outage ends when the barrier of the api phase opens. If that phase has no barrier, it ends when the barrier of
@@ -125,7 +127,7 @@ def outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
     began_s = ended_s = pause_began_s = None
     paused_s = 0.0
     for event in events:
-        at_s, kind = seconds_of(event), event.get("kind")
+        at_s, kind = event_time(event), event.get("kind")
         if at_s is None:
             continue
         if kind in ("phase", "attempt-ended") and pause_began_s is not None:
@@ -136,7 +138,7 @@ def outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
         if kind == "step-started" and began_s is None and _stops_services(str(event.get("step"))):
             began_s = at_s
         is_up = kind == "barrier" and event.get("phase") == last_phase and event.get("answer") == "yes"
-        is_past = kind == "step-started" and phase_of(str(event.get("step"))) in later_phases
+        is_past = kind == "step-started" and step_phase(str(event.get("step"))) in later_phases
         if began_s is not None and ended_s is None and (is_up or is_past):
             ended_s = at_s
     return None if began_s is None else Outage(began_s, ended_s, paused_s)

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.outcome import Answer, ProbeVerdict
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, Push
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.late import without_options
-from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.progress import Before, judge_past
-from orchestrator.core.runs.result import StepEnd
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.progress import PriorResult, judge_past
+from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import with_advice
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command
 
@@ -26,7 +26,7 @@ _MEANINGS = {
 }
 
 
-def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
+def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the command that ends a run which is stuck in ``phase``.
 
     ``avoid`` lists the masters that may lack the run's files.
@@ -38,16 +38,16 @@ def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextSt
         if plan.had_quorum and not avoid:
             return suggest_command("rollback", plan.run, *without_options(plan))
     if plan.kind == "restore" or (plan.kind in ("abort", "rollback") and PhaseName.START in names):
-        return take_over(plan, phase, avoid)
+        return take_over_command(plan, phase, avoid)
     return suggest_command("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
 
 
-def meaning_of(command: NextStep) -> str:
+def explain_way_out(command: NextStep) -> str:
     """Explain what a command from `way_out_command` does."""
     return _MEANINGS[command.words[0]]
 
 
-def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
+def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the restore command that takes over from a run.
 
     If the snapshot is already staged, the command uses a master's copy, which every laptop can reach.
@@ -67,19 +67,19 @@ def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> Next
 
 def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
     """Return the error with the way out as its suggested command, for a failure that `resume` cannot fix."""
-    command = way_out(plan, phase)
-    advice = f"if you cannot remove the cause and `resume`, {meaning_of(command)}"
+    command = way_out_command(plan, phase)
+    advice = f"if you cannot remove the cause and `resume`, {explain_way_out(command)}"
     return type(error)(with_advice(error.message, advice), command)
 
 
-def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepEnd]) -> bool:
+def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:
     """Return whether another `resume` is pointless after these steps have failed.
 
     The result is False for a failed hook, which only the operator can assess.
     """
-    if any(result.answer is Answer.UNKNOWN or isinstance(result.step.act, Hook | LocalHook) for result in failed):
+    if any(result.answer is ProbeAnswer.UNKNOWN or isinstance(result.step.act, Hook | LocalHook) for result in failed):
         return False
-    is_wrong = any(result.answer is Answer.WRONG for result in failed)
+    is_wrong = any(result.answer is ProbeAnswer.WRONG for result in failed)
     hosts = {result.step.host for result in failed}
     if phase.name is PhaseName.START and all(result.outcome is None for result in failed):
         is_wrong = True  # a precondition of the start phase has become false since the commit phase
@@ -88,18 +88,20 @@ def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepEnd]) -> bool
     )
 
 
-def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: Records) -> bool:
+def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: RecordsByHost) -> bool:
     """Return whether another `resume` is pointless after a barrier did not open.
 
     ``earlier`` are the markers that existed before this attempt.
     """
-    if verdict.answer is Answer.UNKNOWN:
+    if verdict.answer is ProbeAnswer.UNKNOWN:
         return False
     is_repeat = any(earlier.values()) and all(
-        judge_past(step, earlier.get(step.host, ())) is Before.DONE or step.done_if or isinstance(step.act, Push)
+        judge_past(step, earlier.get(step.host, ())) is PriorResult.DONE or step.done_if or isinstance(step.act, Push)
         for step in phase.steps
     )
-    return _is_dead_end(plan, phase.name, verdict.reasons, is_wrong=verdict.answer is Answer.WRONG, is_repeat=is_repeat)
+    return _is_dead_end(
+        plan, phase.name, verdict.reasons, is_wrong=verdict.answer is ProbeAnswer.WRONG, is_repeat=is_repeat
+    )
 
 
 def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wrong: bool, is_repeat: bool) -> bool:

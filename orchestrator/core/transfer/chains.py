@@ -13,7 +13,7 @@ from dataclasses import dataclass
 LAPTOP = ""
 """The name of the sender when a chain starts at the laptop."""
 
-NEAR = 0.02
+MAX_OFFSET_GAP_FRACTION = 0.02
 """How far a host may lag behind the first host of a chain from the laptop and still join it, as a fraction of the file.
 
 Up to this much is sent twice to one of the hosts. An interrupted transfer leaves the hosts within a few megabytes of
@@ -34,14 +34,14 @@ class Chain:
     ``offset`` of the file.
     """
 
-    giver: str
+    sender: str
     hosts: tuple[str, ...]
     offset: int
 
     @property
     def links(self) -> tuple[tuple[str, str], ...]:
         """The (sender, receiver) pairs of the chain in which the sender is a master."""
-        pairs = zip((self.giver, *self.hosts), self.hosts, strict=False)
+        pairs = zip((self.sender, *self.hosts), self.hosts, strict=False)
         return tuple(pair for pair in pairs if pair[0] != LAPTOP)
 
 
@@ -59,43 +59,49 @@ class TransferState:
     """
 
     size_bytes: int
-    have: Mapping[str, int]
-    filling: frozenset[str] = frozenset()
-    whole: Sequence[str] = ()
+    received_bytes: Mapping[str, int]
+    receiving: frozenset[str] = frozenset()
+    complete: Sequence[str] = ()
     links: frozenset[tuple[str, str]] = frozenset()
     slow: frozenset[str] = frozenset()
 
 
-def next_chains(now: TransferState) -> tuple[Chain, ...]:
+def next_chains(state: TransferState) -> tuple[Chain, ...]:
     """Return the chains to start now.
 
     A host that can get the file from a master later waits for that master, instead of getting it from the laptop.
     """
-    receivers = {receiver for _, receiver in now.links}
-    remaining = sorted(now.have, key=lambda host: (host in now.slow, -now.have[host], host in receivers))
+    receivers = {receiver for _, receiver in state.links}
+    remaining = sorted(
+        state.received_bytes, key=lambda host: (host in state.slow, -state.received_bytes[host], host in receivers)
+    )
     chains: list[Chain] = []
-    for sender in now.whole:
-        if hosts := _follow_links(sender, remaining, now.links):
-            chains.append(_make_chain(sender, hosts, now))
+    for sender in state.complete:
+        if hosts := _follow_links(sender, remaining, state.links):
+            chains.append(_make_chain(sender, hosts, state))
             remaining = [host for host in remaining if host not in hosts]
-    remaining = _hosts_without_link(remaining, now.filling.union(*(chain.hosts for chain in chains)), now.links)
+    remaining = _hosts_without_link(remaining, state.receiving.union(*(chain.hosts for chain in chains)), state.links)
     while remaining:
         head, *others = remaining
-        nearby = [host for host in others if now.have[head] - now.have[host] <= NEAR * now.size_bytes]
-        hosts = (head, *_follow_links(head, nearby, now.links))
-        chains.append(_make_chain(LAPTOP, hosts, now))
-        remaining = _hosts_without_link([host for host in others if host not in hosts], frozenset(hosts), now.links)
+        nearby = [
+            host
+            for host in others
+            if state.received_bytes[head] - state.received_bytes[host] <= MAX_OFFSET_GAP_FRACTION * state.size_bytes
+        ]
+        hosts = (head, *_follow_links(head, nearby, state.links))
+        chains.append(_make_chain(LAPTOP, hosts, state))
+        remaining = _hosts_without_link([host for host in others if host not in hosts], frozenset(hosts), state.links)
     return tuple(chains)
 
 
-def first_chains(hosts: Sequence[str], links: frozenset[tuple[str, str]], giver: str = LAPTOP) -> tuple[Chain, ...]:
+def first_chains(hosts: Sequence[str], links: frozenset[tuple[str, str]], sender: str = LAPTOP) -> tuple[Chain, ...]:
     """Return the chains for a new transfer, in which only ``sender`` has any part of the file."""
-    received_bytes = {host: 0 for host in hosts if host != giver}
-    complete = () if giver == LAPTOP else (giver,)
-    return next_chains(TransferState(size_bytes=1, have=received_bytes, whole=complete, links=links))
+    received_bytes = {host: 0 for host in hosts if host != sender}
+    complete = () if sender == LAPTOP else (sender,)
+    return next_chains(TransferState(size_bytes=1, received_bytes=received_bytes, complete=complete, links=links))
 
 
-def held_up(chain: Chain, whole_for_s: Mapping[str, float], took_s: Mapping[str, float]) -> str:
+def find_slow_host(chain: Chain, complete_for_s: Mapping[str, float], took_s: Mapping[str, float]) -> str:
     """Return the host that delays the hosts after it in the chain, or an empty string if there is none.
 
     A host is slow if it still lacks the file long after its predecessor has received all of it. The hosts after it are
@@ -105,15 +111,15 @@ def held_up(chain: Chain, whole_for_s: Mapping[str, float], took_s: Mapping[str,
     its transfer took.
     """
     for predecessor, host in zip(chain.hosts, chain.hosts[1:-1], strict=False):
-        if host in whole_for_s:
+        if host in complete_for_s:
             continue
-        lag_s = whole_for_s.get(predecessor, 0.0)
+        lag_s = complete_for_s.get(predecessor, 0.0)
         return host if lag_s > max(LATE_S, LATE_FRACTION * took_s.get(predecessor, 0.0)) else ""
     return ""
 
 
 def _make_chain(sender: str, hosts: tuple[str, ...], state: TransferState) -> Chain:
-    return Chain(sender, hosts, min(state.have[host] for host in hosts))
+    return Chain(sender, hosts, min(state.received_bytes[host] for host in hosts))
 
 
 def _follow_links(sender: str, hosts: Sequence[str], links: frozenset[tuple[str, str]]) -> tuple[str, ...]:

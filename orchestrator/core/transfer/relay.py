@@ -19,13 +19,13 @@ from orchestrator.core.transfer.chains import LAPTOP, first_chains
 from orchestrator.frozen import Frozen
 
 _PUBLIC_KEY = re.compile(r"ssh-ed25519 [A-Za-z0-9+/]{68}")
-UNSAID = "the host reported nothing about its sshd"
+NO_SSHD_REPORT = "the host reported nothing about its sshd"
 """The reason why a host cannot receive from other masters, if its output gives none."""
-GIVES_WITH = frozenset(("ssh", "ssh-keygen", "ssh-keyscan"))
+SENDER_EXECUTABLES = frozenset(("ssh", "ssh-keygen", "ssh-keyscan"))
 """The executables that a master needs in order to send to another master."""
 
 
-class Packing(StrEnum):
+class TransferCompression(StrEnum):
     """The compression of a transfer. The best one that every master supports is used."""
 
     ZSTD = "zstd"
@@ -64,7 +64,7 @@ class Relay(Frozen):
         refused: For each master to which no other master can send, the reason.
     """
 
-    packing: Packing = Packing.NONE
+    packing: TransferCompression = TransferCompression.NONE
     links: tuple[Link, ...] = ()
     refused: dict[str, str] = Field(default_factory=dict)
 
@@ -78,12 +78,12 @@ class Relay(Frozen):
         """The masters that have a link, in inventory order."""
         return tuple(dict.fromkeys(name for link in self.links for name in (link.giver, link.taker)))
 
-    def link(self, giver: str, taker: str) -> Link:
+    def link(self, sender: str, receiver: str) -> Link:
         """Return the link from ``sender`` to ``receiver``. Raises KeyError if there is none."""
         for link in self.links:
-            if (link.giver, link.taker) == (giver, taker):
+            if (link.giver, link.taker) == (sender, receiver):
                 return link
-        raise KeyError(f"there is no link from {giver} to {taker}")
+        raise KeyError(f"there is no link from {sender} to {receiver}")
 
 
 def is_public_key(text: str) -> bool:
@@ -106,11 +106,11 @@ class TransferFacts:
         peer_host_keys: The host key that this master sees at each (name, address, port) of the other masters.
     """
 
-    programs: frozenset[str]
+    executables: frozenset[str]
     login: str = ""
-    keys: str = ""
-    closed: str = UNSAID
-    sees: Mapping[tuple[str, str, int], str] = field(default_factory=dict)
+    authorized_keys: str = ""
+    login_problem: str = NO_SSHD_REPORT
+    peer_host_keys: Mapping[tuple[str, str, int], str] = field(default_factory=dict)
 
 
 def parse_transfer_facts(text: str) -> TransferFacts:
@@ -118,7 +118,7 @@ def parse_transfer_facts(text: str) -> TransferFacts:
     executables: set[str] = set()
     peer_host_keys: dict[tuple[str, str, int], str] = {}
     login = keys = ""
-    login_problem = UNSAID
+    login_problem = NO_SSHD_REPORT
     for line in text.splitlines():
         match line.split():
             case ["has", executable]:
@@ -132,14 +132,16 @@ def parse_transfer_facts(text: str) -> TransferFacts:
     return TransferFacts(frozenset(executables), login, keys, login_problem, peer_host_keys)
 
 
-def key_kind(key: str) -> str:
+def keyscan_type(key: str) -> str:
     """Return the type of a host key (`ssh-ed25519 AAAA...`) as ssh-keyscan(1) names it."""
     kind = key.partition(" ")[0]
     return "ecdsa" if kind.startswith("ecdsa-") else kind.removeprefix("ssh-")
 
 
-def relay_of(
-    facts: Mapping[str, TransferFacts], places: Mapping[str, Sequence[tuple[str, int]]], keys: Mapping[str, str]
+def plan_relay(
+    facts_by_host: Mapping[str, TransferFacts],
+    addresses: Mapping[str, Sequence[tuple[str, int]]],
+    host_keys: Mapping[str, str],
 ) -> Relay:
     """Find the links between the masters, and choose the compression.
 
@@ -148,19 +150,25 @@ def relay_of(
     """
     links = [
         link
-        for sender in facts
-        for receiver in facts
-        if sender != receiver and (link := _find_link(sender, receiver, facts, places[receiver], keys[receiver]))
+        for sender in facts_by_host
+        for receiver in facts_by_host
+        if sender != receiver
+        and (link := _find_link(sender, receiver, facts_by_host, addresses[receiver], host_keys[receiver]))
     ]
     common_executables = (
-        frozenset.intersection(*(host_facts.programs for host_facts in facts.values())) if facts else frozenset()
+        frozenset.intersection(*(host_facts.executables for host_facts in facts_by_host.values()))
+        if facts_by_host
+        else frozenset()
     )
-    packing = next((packing for packing in (Packing.ZSTD, Packing.GZIP) if packing in common_executables), Packing.NONE)
+    packing = next(
+        (packing for packing in (TransferCompression.ZSTD, TransferCompression.GZIP) if packing in common_executables),
+        TransferCompression.NONE,
+    )
     receivers = {link.taker for link in links}
     refused = {
-        name: _explain_missing_link(name, facts, places[name])
-        for name in facts
-        if name not in receivers and len(facts) > 1
+        name: _explain_missing_link(name, facts_by_host, addresses[name])
+        for name in facts_by_host
+        if name not in receivers and len(facts_by_host) > 1
     }
     return Relay(packing=packing, links=tuple(links), refused=refused)
 
@@ -173,17 +181,17 @@ def _find_link(
     host_key: str,
 ) -> Link | None:
     receiver_facts = facts_by_host[receiver]
-    if receiver_facts.closed or not facts_by_host[sender].programs >= GIVES_WITH or not host_key:
+    if receiver_facts.login_problem or not facts_by_host[sender].executables >= SENDER_EXECUTABLES or not host_key:
         return None
     for address, port in addresses:
-        if facts_by_host[sender].sees.get((receiver, address, port)) == host_key:
+        if facts_by_host[sender].peer_host_keys.get((receiver, address, port)) == host_key:
             return Link(
                 giver=sender,
                 taker=receiver,
                 address=address,
                 port=port,
                 login=receiver_facts.login,
-                keys=receiver_facts.keys,
+                keys=receiver_facts.authorized_keys,
                 host_key=host_key,
             )
     return None
@@ -194,19 +202,19 @@ def _explain_missing_link(
 ) -> str:
     """Return why no other master can send to the receiver."""
     others = {name: host_facts for name, host_facts in facts_by_host.items() if name != receiver}
-    if facts_by_host[receiver].closed:
-        return facts_by_host[receiver].closed
-    if not any(host_facts.programs >= GIVES_WITH for host_facts in others.values()):
+    if facts_by_host[receiver].login_problem:
+        return facts_by_host[receiver].login_problem
+    if not any(host_facts.executables >= SENDER_EXECUTABLES for host_facts in others.values()):
         return (
             f"{', '.join(others)} has no OpenSSH client"
             if len(others) == 1
             else "no other master has an OpenSSH client"
         )
     peer_host_keys = [
-        host_facts.sees[receiver, *address_and_port]
+        host_facts.peer_host_keys[receiver, *address_and_port]
         for host_facts in others.values()
         for address_and_port in addresses
-        if (receiver, *address_and_port) in host_facts.sees
+        if (receiver, *address_and_port) in host_facts.peer_host_keys
     ]
     if peer_host_keys:
         return "the other masters see a different host key there than this laptop"
@@ -214,12 +222,12 @@ def _explain_missing_link(
     return f"the other masters cannot reach its sshd at {locations}"
 
 
-def relay_note(relay: Relay, masters: Sequence[str], giver: str = LAPTOP) -> str:
+def describe_relay(relay: Relay, masters: Sequence[str], sender: str = LAPTOP) -> str:
     """Describe how the snapshot gets to all masters. ``sender`` is the master that already has it, if any."""
-    chains = first_chains(masters, relay.pairs, giver)
-    forwarded = [" -> ".join((chain.giver or "this laptop", *chain.hosts)) for chain in chains if chain.links]
+    chains = first_chains(masters, relay.pairs, sender)
+    forwarded = [" -> ".join((chain.sender or "this laptop", *chain.hosts)) for chain in chains if chain.links]
     direct_hosts = [host for chain in chains if not chain.links for host in chain.hosts]
-    compression = "uncompressed" if relay.packing is Packing.NONE else f"compressed with {relay.packing}"
+    compression = "uncompressed" if relay.packing is TransferCompression.NONE else f"compressed with {relay.packing}"
     notes = []
     if forwarded:
         notes.append(
@@ -236,7 +244,7 @@ def relay_note(relay: Relay, masters: Sequence[str], giver: str = LAPTOP) -> str
     return "; ".join(notes)
 
 
-def copies_sent(relay: Relay | None, masters: Sequence[str], giver: str = LAPTOP) -> int:
+def count_laptop_uploads(relay: Relay | None, masters: Sequence[str], sender: str = LAPTOP) -> int:
     """Return how many copies of the file the laptop has to upload."""
     links = relay.pairs if relay else frozenset()
-    return sum(chain.giver == LAPTOP for chain in first_chains(masters, links, giver))
+    return sum(chain.sender == LAPTOP for chain in first_chains(masters, links, sender))

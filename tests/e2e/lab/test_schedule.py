@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.backups.catalog import ScheduledFacts, read_facts
-from orchestrator.core.backups.schedules import calendar, parse_period
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata, read_backup_metadata
+from orchestrator.core.backups.schedules import on_calendar, parse_period
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import run, wait
 from tests.e2e.lab.hosts import MASTERS
@@ -43,7 +43,7 @@ def test_scheduled_backup_runs_and_is_restored(
     lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
     assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
     for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
-        lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", calendar(parse_period(period), 30)])
+        lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", on_calendar(parse_period(period), 30)])
     shown = laptop.run("backup", "schedule", *arguments, "--dry-run")
     assert "+OnCalendar=*-*-* *:00/1:30" in shown.out, shown
     assert not lab.succeeds(MASTERS[0].name, ["sh", "-c", UNITS])
@@ -67,8 +67,8 @@ def test_scheduled_backup_runs_and_is_restored(
     source = f"{MASTERS[0].name}:{path}"
     verified = laptop.run("snapshot", "verify", source, "-i", lab.inventory)
     assert verified.code == 0, verified
-    facts = read_facts(lab.exec(MASTERS[0].name, ["cat", path.replace(".db", ".json")]).encode())
-    assert isinstance(facts, ScheduledFacts)
+    facts = read_backup_metadata(lab.exec(MASTERS[0].name, ["cat", path.replace(".db", ".json")]).encode())
+    assert isinstance(facts, ScheduledBackupMetadata)
     assert (facts.cluster, facts.host, facts.member) == ("lab", MASTERS[0].name, MASTERS[0].member)
     assert facts.cluster_id == lab.hashkv(MASTERS[0].name).cluster_id
     assert facts.etcd_version

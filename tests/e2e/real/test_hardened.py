@@ -7,7 +7,7 @@ from base64 import b64encode
 from pathlib import Path
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.proof.api_answers import read_api, single_object
+from orchestrator.core.proof.api_queries import read_api_responses, single_object
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import ControlPlane
 from tests.integration.templates.host import RUN, SHELLS, FakeHost, client_values
@@ -46,5 +46,5 @@ def test_probes_read_readiness_and_nodes_from_hardened_api_server(tmp_path: Path
         assert [single_object(answers[name])["metadata"]["name"] for name in ("served_node", "served_lease")] == [
             "w1"
         ] * 2
-    assert list(read_api("m1", served.stdout).nodes) == ["w1"]
+    assert list(read_api_responses("m1", served.stdout).nodes) == ["w1"]
     assert not list(host.folder.iterdir())

@@ -10,8 +10,8 @@ from typing import Any
 from orchestrator.adapters.config.yaml import write_yaml
 from orchestrator.adapters.objects.at_rest import NO_KEYS
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.objects.reading import find, open_store, read
-from orchestrator.kubernetes.store import Query
+from orchestrator.app.objects.reading import decode_objects, find_objects, open_object_store
+from orchestrator.kubernetes.store import ObjectQuery
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, ControlPlane
@@ -61,10 +61,10 @@ def test_every_stored_kind_is_decoded(tmp_path: Path) -> None:
 
 def _compare_through_yaml(plane: ControlPlane, path: Path) -> None:
     """Assert that kubectl parses the YAML of every object back into the same object."""
-    store = open_store(path, QuietReporter())
+    store = open_object_store(path, QuietReporter())
     values = [
         decoded.value
-        for decoded in read(find(store, [Query()]), NO_KEYS, secrets=True)
+        for decoded in decode_objects(find_objects(store, [ObjectQuery()]), NO_KEYS, secrets=True)
         if "name" in decoded.value.get("metadata", ())
     ]
     assert TRICKY_WIDGET["spec"] in [value.get("spec") for value in values]
@@ -83,8 +83,8 @@ def _beta_resources(plane: ControlPlane) -> Iterator[str]:
 
 def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
     """Compare each object that did not change between the API listing and the snapshot. Return their kinds."""
-    stored, kinds, wrong = list(find(open_store(path, QuietReporter()), [Query()])), set(), {}
-    for decoded, entry in zip(read(stored, NO_KEYS, secrets=True), stored, strict=True):
+    stored, kinds, wrong = list(find_objects(open_object_store(path, QuietReporter()), [ObjectQuery()])), set(), {}
+    for decoded, entry in zip(decode_objects(stored, NO_KEYS, secrets=True), stored, strict=True):
         if api := not decoded.fault and shown.get((entry.revision, decoded.value.get("apiVersion", ""))):
             kinds.add(api["kind"])
             if _without_null(decoded.value) != _without_null(api) or decoded.unknown:

@@ -18,8 +18,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.objects.differences import differences
-from orchestrator.kubernetes.fields import CBOR
+from orchestrator.core.objects.differences import diff_fields
+from orchestrator.kubernetes.fields import CBOR_PREFIX
 from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, NAME, ControlPlane
@@ -128,7 +128,7 @@ def changes(before: dict[str, Any], after: dict[str, Any]) -> dict[str, set[str]
             changed[key] = {"missing" if new is None else "new"}
         elif paths := {
             difference.path
-            for difference in differences(_comparable(old), _comparable(new))
+            for difference in diff_fields(_comparable(old), _comparable(new))
             if not _is_assigned(kind, difference.path)
         }:
             changed[key] = paths
@@ -266,7 +266,7 @@ def test_encrypted_objects_are_read_with_their_keys(plane: ControlPlane) -> None
     ):
         ended = orchestrator(plane, *words, what, f"--encryption-config={plane.folder}/encryption.yml")
         assert json.loads(ended.out)[part] == get(plane, what)[part]
-    assert CBOR + b"\xa5" in (plane.folder / "snapshot.db").read_bytes(), "the workflow is stored as CBOR"
+    assert CBOR_PREFIX + b"\xa5" in (plane.folder / "snapshot.db").read_bytes(), "the workflow is stored as CBOR"
 
 
 def test_server_url_with_path_prefix_is_supported(plane: ControlPlane, tmp_path: Path) -> None:

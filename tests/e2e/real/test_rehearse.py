@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.rehearsal.api import PAGE
+from orchestrator.core.rehearsal.api import LIST_PAGE_SIZE
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.cluster import RealCluster
@@ -26,7 +26,7 @@ kind: MutatingAdmissionPolicyBinding
 metadata: {name: beta}
 spec: {policyName: none}
 """
-GADGETS = PAGE + 1
+GADGETS = LIST_PAGE_SIZE + 1
 CONFIGURATION = """\
 apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.objects.reading import open_store
+from orchestrator.app.objects.reading import open_object_store
 from tests.support.snapshots import make_snapshot
 
 
@@ -19,6 +19,6 @@ class ProgressRecorder(QuietReporter):
 
 def test_indexing_objects_reports_progress(tmp_path: Path) -> None:
     progress = ProgressRecorder()
-    open_store(make_snapshot(tmp_path, keys=2000, value_bytes=1024), progress)
+    open_object_store(make_snapshot(tmp_path, keys=2000, value_bytes=1024), progress)
     assert progress.fractions == sorted(set(progress.fractions))
     assert 0 < progress.fractions[-2] < progress.fractions[-1] == 1

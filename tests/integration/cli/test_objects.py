@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from orchestrator.adapters.stores.packed import pack, packing_of
+from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
 from tests.integration.cli.command import Ended, document, orchestrator
 from tests.support import snapshots
@@ -135,7 +135,7 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
     key, recipient = make_age_key(tmp_path / "key.txt")
     file, home, etcd = tmp_path / "backup.db.age", tmp_path / "home", tmp_path / "etcd"
     file.write_bytes(path.read_bytes())
-    pack(file, packing_of("", [recipient]))
+    compress_and_encrypt(file, make_codec_options("", [recipient]))
     etcd.symlink_to(snapshots.ETCD)
     (tmp_path / "etcdutl").write_text("#!/bin/sh\n: >begun\nexec sleep 60\n")
     (tmp_path / "etcdutl").chmod(0o755)

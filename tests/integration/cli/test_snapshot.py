@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.packed import pack, packing_of
+from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options
 from tests.integration.cli.command import document, orchestrator
 from tests.support import snapshots
 from tests.support.age_keys import make_age_key
@@ -110,7 +110,7 @@ def test_an_encrypted_file_needs_its_key(path: Path, tmp_path: Path) -> None:
     key, recipient = make_age_key(tmp_path / "key.txt")
     file = tmp_path / "backup.db.age"
     file.write_bytes(path.read_bytes())
-    pack(file, packing_of("", [recipient]))
+    compress_and_encrypt(file, make_codec_options("", [recipient]))
     refused = orchestrator("verify", file)
     assert refused.code == 64
     assert f"error: {file} is encrypted: name the file with your secret key, with --identity FILE" in refused.err

@@ -12,17 +12,17 @@ import pytest
 from markdown_it import MarkdownIt
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.report.runbook import runbook
-from orchestrator.core.report.runbook_files import BEGIN, END, hosts_of
-from orchestrator.core.scripts import used_by
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.report.runbook import runbook_markdown
+from orchestrator.core.report.runbook_files import BEGIN_MARKER, END_MARKER, runbook_hosts
+from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBEADM
 from orchestrator.frozen import canonical_json
 from tests.support import builders
@@ -31,16 +31,16 @@ from tests.support.screens import GOLDEN
 
 def kubeadm_plan() -> Plan:
     """Build a manual-strategy plan for static pods: masters start in turn, and workers restart in batches."""
-    tool = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),)
+    tool = (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21"),)
     views = {name: builders.altered(view, tools=tool, owner="0:0 700 ?") for name, view in builders.masters().items()}
     cluster = builders.inventory(restart=Restart.PODS)
     peer_checking_config = replace(builders.etcd_of(views["master-1"]), checks_peers=True)
     views["master-1"] = builders.altered(views["master-1"], config=peer_checking_config)
-    masters = masters_of(cluster, views, builders.RUN)
-    strategy = strategy_of("manual", builders.snapshot_facts(), masters, KUBEADM, builders.RUN)
-    phases = Restore(cluster, views, KUBEADM, strategy, builders.RUN, builders.LAPTOP).phases()
+    masters = build_masters(cluster, views, builders.RUN)
+    strategy = make_strategy("manual", builders.snapshot_facts(), masters, KUBEADM, builders.RUN)
+    phases = RestorePlanner(cluster, views, KUBEADM, strategy, builders.RUN, builders.LAPTOP).phases()
     base_plan = builders.plan(cluster, views, strategy="manual")
-    return base_plan.model_copy(update={"phases": phases, "files": used_by(phases, builders.scripts())})
+    return base_plan.model_copy(update={"phases": phases, "files": scripts_used_by(phases, builders.scripts())})
 
 
 HOOK = VolumesHook(hook=("/opt/volumes", "it's back"), on=HookPlace.LAPTOP)
@@ -52,12 +52,12 @@ PLANS = {
 
 
 def render_runbook(plan: Plan) -> str:
-    return runbook(plan, read_templates(), "restore.md")
+    return runbook_markdown(plan, read_templates(), "restore.md")
 
 
 def extract_files_block(page: str) -> str:
     """Extract the block that writes the files, using the same sed command as the runbook."""
-    cut = ("sed", "-n", f"/^{BEGIN}/,/^{END}/p")
+    cut = ("sed", "-n", f"/^{BEGIN_MARKER}/,/^{END_MARKER}/p")
     return subprocess.run(cut, input=page, capture_output=True, text=True, check=True).stdout
 
 
@@ -116,7 +116,7 @@ def test_every_code_block_is_valid_shell(name: str) -> None:
 @pytest.mark.parametrize("name", PLANS)
 def test_every_step_and_check_on_the_page_has_a_file(name: str, tmp_path: Path) -> None:
     plan = with_state_under(PLANS[name], tmp_path)
-    directories = {host: prepare_host(plan, host) for host in hosts_of(plan)}
+    directories = {host: prepare_host(plan, host) for host in runbook_hosts(plan)}
     commands = re.findall(r"Type this on ([^\n]*):\n\n```sh\n\./(step|check) ([^&\n]*)", render_runbook(plan))
     steps = {
         (host, step)
@@ -247,9 +247,12 @@ def test_typed_proof_check_prints_verdict(changed: dict[str, str], expected: str
 
 
 @pytest.mark.parametrize("shell", ["dash", "bash"])
-@pytest.mark.parametrize("breakout", ["E\0ND\n;; esac\n}", f"{END}\n{BEGIN}", "```\n```sh"])
+@pytest.mark.parametrize("breakout", ["E\0ND\n;; esac\n}", f"{END_MARKER}\n{BEGIN_MARKER}", "```\n```sh"])
 def test_text_reported_by_master_is_never_executed(tmp_path: Path, shell: str, breakout: str) -> None:
-    tool, payload = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),), f"0:0 700 ?\n{breakout}\ntouch ran; exit\n"
+    tool, payload = (
+        (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21"),),
+        f"0:0 700 ?\n{breakout}\ntouch ran; exit\n",
+    )
     views = {name: builders.altered(view, tools=tool, owner="0:0 700 ?") for name, view in builders.masters().items()}
     views["master-3"] = builders.altered(views["master-3"], owner=payload)
     page = render_runbook(with_state_under(builders.plan(views=views, strategy="manual"), tmp_path))

@@ -13,7 +13,7 @@ import pytest
 from orchestrator.etcd import members as answers
 from orchestrator.etcd.ids import parse_initial_cluster, predict_ids
 from orchestrator.etcd.keyspace import hash_kv
-from orchestrator.etcd.snapshot import Reading, SnapshotFacts, read_snapshot
+from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts, read_snapshot
 from tests.integration.etcd.conftest import KEYS, VALUE_BYTES
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools, call, request
@@ -24,7 +24,7 @@ TOKEN = "run-7f3a"
 @dataclass(frozen=True, slots=True)
 class Cluster:
     members: tuple[Member, ...]
-    reading: Reading
+    reading: ParsedSnapshot
 
     @property
     def facts(self) -> SnapshotFacts:
@@ -102,7 +102,7 @@ def test_future_revision_is_refused(cluster: Cluster, version: str) -> None:
     """etcd 3.4 just closes the connection; `templates/host/lib/hashkv.sh` turns that into a response."""
     future = cluster.facts.revision + 1000
     disconnects = pytest.raises(RemoteDisconnected) if version < "3.5" else contextlib.nullcontext()
-    refused = pytest.raises(answers.AnswerError, match="required revision is a future revision")
+    refused = pytest.raises(answers.ResponseError, match="required revision is a future revision")
     with disconnects:
         body = snapshots.hash_kv(cluster.members[0], future).body
         with refused:

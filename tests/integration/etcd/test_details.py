@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.etcd.details import Bump, Details, bumped, read_details
-from orchestrator.etcd.keyspace import NEVER
+from orchestrator.etcd.details import Bump, SnapshotStats, predict_bump, read_stats
+from orchestrator.etcd.keyspace import NEVER_COMPACTED
 from orchestrator.etcd.members import parse_hash_kv
-from orchestrator.etcd.snapshot import Reading, SnapshotFacts, read_snapshot
+from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts, read_snapshot
 from orchestrator.etcd.verify import verify
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools, call, compact, delete, put
@@ -28,8 +28,8 @@ class Sample:
     version: str
     path: Path
     hash_response: str
-    reading: Reading
-    details: Details
+    reading: ParsedSnapshot
+    details: SnapshotStats
 
     @property
     def facts(self) -> SnapshotFacts:
@@ -71,7 +71,7 @@ def sample(
         path = snapshots.save(member, directory / "snapshot.db", tools)
         hash_response = snapshots.hash_kv(member).body
     reading = read_snapshot(memoryview(path.read_bytes()))
-    yield Sample(version, path, hash_response, reading, read_details(reading.database, reading.keys))
+    yield Sample(version, path, hash_response, reading, read_stats(reading.database, reading.keys))
 
 
 def test_statistics_equal_snapshot_status(sample: Sample, tools: Tools) -> None:
@@ -109,9 +109,11 @@ def test_bumped_hash_equals_restored_member_response(sample: Sample, bump_tools:
     with snapshots.running(member, tmp_path / "data", tools=bump_tools):
         reported = parse_hash_kv(snapshots.hash_kv(member).body)
 
-    assert bumped(sample.reading.keys, BUMP) == Bump(amount=BUMP, revision=reported.revision, hash_kv=reported.hash_kv)
+    assert predict_bump(sample.reading.keys, BUMP) == Bump(
+        amount=BUMP, revision=reported.revision, hash_kv=reported.hash_kv
+    )
     assert reported.revision == reported.compacted_revision == sample.facts.last_entry_revision + BUMP
-    assert sample.facts.compacted_revision in (200, NEVER)
+    assert sample.facts.compacted_revision in (200, NEVER_COMPACTED)
 
 
 def test_enabled_authentication_is_detected(tmp_path: Path) -> None:
@@ -124,7 +126,7 @@ def test_enabled_authentication_is_detected(tmp_path: Path) -> None:
         wait_for_flush(tmp_path)
         data = (tmp_path / "data/member/snap/db").read_bytes()
     reading = read_snapshot(memoryview(data), allow_unhashed=True)
-    assert read_details(reading.database, reading.keys).auth_enabled
+    assert read_stats(reading.database, reading.keys).auth_enabled
 
 
 def wait_for_flush(tmp_path: Path) -> None:

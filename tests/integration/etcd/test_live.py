@@ -32,7 +32,7 @@ class Collector:
 
     def add(self, user_key: bytes, pair: memoryview, mod_revision: int) -> None:
         assert user_key.decode() not in self.pairs
-        self.pairs[user_key.decode()] = live.value_of(pair)
+        self.pairs[user_key.decode()] = live.read_value(pair)
         self.revisions.append(mod_revision)
 
 
@@ -57,21 +57,21 @@ def test_scan_yields_newest_value_of_each_live_key(tmp_path: Path) -> None:
 def test_arbitrary_entry_yields_value_or_corrupt_error(entry: bytes) -> None:
     for candidate in (entry, b"\x0a\x01k" + entry, b"\x0a\x01k\x10\x02\x18\x02\x20\x01" + entry):
         try:
-            assert live.value_of(memoryview(candidate)) in candidate
+            assert live.read_value(memoryview(candidate)) in candidate
         except CorruptError:
             continue
 
 
 @given(st.binary(min_size=1, max_size=300), st.binary(max_size=300), st.integers(1, (1 << 63) - 1))
 def test_value_round_trips(key: bytes, value: bytes, revision: int) -> None:
-    assert live.value_of(pair_of(key, value, revision)) == value
+    assert live.read_value(pair_of(key, value, revision)) == value
 
 
 def test_long_key_is_not_mistaken_for_value() -> None:
     key = b"\x2a\x01" * 100
-    assert live.value_of(pair_of(key, b"value", 5)) == b"value"
+    assert live.read_value(pair_of(key, b"value", 5)) == b"value"
 
 
 def test_value_past_the_end_is_corrupt() -> None:
     with pytest.raises(CorruptError, match="past the end"):
-        live.value_of(memoryview(b"\x0a\x01k\x10\x02\x2a\x05abc"))
+        live.read_value(memoryview(b"\x0a\x01k\x10\x02\x2a\x05abc"))

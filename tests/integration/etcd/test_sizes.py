@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.etcd import bbolt
-from orchestrator.etcd.details import read_details
+from orchestrator.etcd.details import read_stats
 from orchestrator.etcd.members import parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts, read_snapshot
 from orchestrator.etcd.verify import verify
@@ -21,7 +21,7 @@ def read_and_compare_with_etcdutl(path: Path) -> SnapshotFacts:
     """Return the snapshot's facts after checking that its statistics equal etcdutl's."""
     data = memoryview(path.read_bytes())
     reading, status = read_snapshot(data), snapshots.status(path)
-    facts, details = reading.facts, read_details(reading.database, reading.keys)
+    facts, details = reading.facts, read_stats(reading.database, reading.keys)
     actual = (details.status_hash, facts.last_entry_revision, facts.total_entries, details.total_size_bytes)
     assert actual == (status["hash"], status["revision"], status["totalKey"], status["totalSize"])
     assert verify(data).is_whole

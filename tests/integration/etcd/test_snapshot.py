@@ -12,7 +12,7 @@ from orchestrator.etcd.members import HashKv, parse_hash_kv, parse_members
 from orchestrator.etcd.snapshot import (
     SnapshotFacts,
     SnapshotMember,
-    digest,
+    hash_file,
     read_snapshot,
 )
 from tests.support import snapshots
@@ -157,7 +157,7 @@ def test_hash_kv_equals_restored_member_response(sample: Sample, tools: Tools, t
 def test_digest_hashes_file_and_checks_trailer_in_one_pass(sample: Sample) -> None:
     data = sample.path.read_bytes()
     progress: list[int] = []
-    result = digest(memoryview(data), progress.append)
+    result = hash_file(memoryview(data), progress.append)
     assert result.sha256 == sha256(data).hexdigest() == sample.facts.sha256
     assert (result.hashed, result.intact) == (True, True)
     assert progress[-1] == len(data) - 32

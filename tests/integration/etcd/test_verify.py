@@ -10,7 +10,7 @@ import pytest
 from orchestrator.etcd import bbolt
 from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.snapshot import SnapshotError, read_snapshot
-from orchestrator.etcd.verify import DESCRIBED_MAX, Trailer, Verification, verify
+from orchestrator.etcd.verify import MAX_DESCRIBED, Trailer, Verification, verify
 from tests.support import snapshots
 from tests.support.mutations import PAGE, mutants
 
@@ -34,9 +34,9 @@ def with_sha256(body: bytes | bytearray) -> bytes:
 def branch_and_leaf(data: bytes) -> tuple[int, int]:
     """Return two pages in use: the root of the bucket `key`, and its first leaf. Other pages may be stale."""
     database = bbolt.Database(memoryview(data))
-    pages = bbolt.Pages(memoryview(data), database.meta.page_size, database.meta.pages)
+    pages = bbolt.PageReader(memoryview(data), database.meta.page_size, database.meta.pages)
     root = database.buckets[b"key"].root
-    _, leaf = next(bbolt.branch_elements(pages.enter(root, bytearray(pages.count)), 0))
+    _, leaf = next(bbolt.branch_elements(pages.visit(root, bytearray(pages.count)), 0))
     return root, leaf
 
 
@@ -44,7 +44,7 @@ def test_intact_file_is_accepted(snapshot_path: Path) -> None:
     data = snapshot_path.read_bytes()
     report, facts = verify_bytes(data), read_snapshot(memoryview(data)).facts
     assert report.is_whole
-    assert (report.sha256, report.size_bytes, report.trailer) == (facts.sha256, len(data), Trailer.FITS)
+    assert (report.sha256, report.size_bytes, report.trailer) == (facts.sha256, len(data), Trailer.MATCHES)
     assert (report.readable_entries, report.readable_revision) == (facts.key_entries, facts.last_entry_revision)
     assert 2 < report.pages_read <= report.pages == (len(data) - 32) // PAGE
 
@@ -77,7 +77,7 @@ def test_damaged_leaf_is_located_and_other_leaves_are_counted(intact: bytes) -> 
     body = bytearray(intact[:-32])
     struct.pack_into("<H", body, leaf * PAGE + 10, 60_000)
     report = verify_bytes(with_sha256(body))
-    assert report.trailer is Trailer.FITS
+    assert report.trailer is Trailer.MATCHES
     assert f"page {leaf} at byte {leaf * PAGE}: 60000 elements do not fit" in report.damages[0]
     assert report.readable_entries > 0
 
@@ -148,7 +148,7 @@ def test_all_damage_is_counted_but_descriptions_are_limited(intact: bytes) -> No
             body[page * PAGE + 10 : page * PAGE + 12] = b"\xff\xff"
     report = verify_bytes(with_sha256(body))
     assert report.damage_count > 0
-    assert len(report.damages) == min(report.damage_count, DESCRIBED_MAX)
+    assert len(report.damages) == min(report.damage_count, MAX_DESCRIBED)
 
 
 def test_no_mutant_loses_keys_unnoticed(intact: bytes) -> None:

@@ -29,7 +29,7 @@ DOWNGRADES = {"3.5.16": "3.4.0", "3.6.16": "3.5.0", "3.7.3": "3.6.0"}
     [("v3.5.1", (3, 5, 1)), ("3.6.4-0", (3, 6, 4)), ("3.6.0-rc.0", (3, 6, 0)), ("3.7", (3, 7, 0)), ("latest", None)],
 )
 def test_version_is_split_into_parts(text: str, parts: tuple[int, int, int] | None) -> None:
-    assert versions.parts(text) == parts
+    assert versions.split_version(text) == parts
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_version_is_split_into_parts(text: str, parts: tuple[int, int, int] | No
     ],
 )
 def test_version_is_read_from_image_name(image: str, version: str) -> None:
-    assert versions.of_image(image) == version
+    assert versions.image_version(image) == version
 
 
 class SnapshotCache:
@@ -80,7 +80,7 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> SnapshotCache:
 
 @contextlib.contextmanager
 def restored_member(snapshot: Path, directory: Path, tool: str, server: str) -> Iterator[Member]:
-    """Restore a member with version ``tool`` and run it with ``server``. Raise EtcdEndedError if etcd exits."""
+    """Restore a member with version ``tool`` and run it with ``server``. Raise EtcdExitedError if etcd exits."""
     (member,) = snapshots.members("etcd0")
     snapshots.restore(snapshot, member, directory / "data", TOKEN, tools=tools_of(tool))
     with snapshots.running(member, directory / "data", tools=tools_of(server)):
@@ -89,13 +89,13 @@ def restored_member(snapshot: Path, directory: Path, tool: str, server: str) -> 
 
 def predicted_failure(facts: SnapshotFacts, tool: str, server: str) -> str:
     """Return why the rules expect the combination to fail, or "" if they expect it to work."""
-    written = versions.written_by(facts.cluster_version, facts.storage_version)
-    downgrade_minor, server_minor = versions.minor(facts.downgrade_to or ""), versions.minor(server)
-    tool_minor = versions.minor(tool)
+    written = versions.newest_version(facts.cluster_version, facts.storage_version)
+    downgrade_minor, server_minor = versions.minor_version(facts.downgrade_to or ""), versions.minor_version(server)
+    tool_minor = versions.minor_version(tool)
     assert server_minor is not None
     assert tool_minor is not None
-    reason = versions.why_not_started(server_minor, written, downgrade_minor)
-    return reason or ("" if versions.restores_for(tool_minor, server_minor) else "its members are the old ones")
+    reason = versions.startup_refusal(server_minor, written, downgrade_minor)
+    return reason or ("" if versions.can_restore_for(tool_minor, server_minor) else "its members are the old ones")
 
 
 def observed_failure(snapshot: Path, facts: SnapshotFacts, directory: Path, tool: str, server: str) -> str:

@@ -17,7 +17,7 @@ from typing import Protocol
 
 import pytest
 
-from orchestrator.adapters.source import FileSource
+from orchestrator.adapters.push_source import FileSource
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
@@ -28,7 +28,7 @@ from orchestrator.ports import Remote
 from tests.integration.ssh.sshd import Sshd, login_name
 
 TEXTS = read_templates()
-SHORT_TIMEOUTS = Timeouts(connect_timeout_s=5, unanswered_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
+SHORT_TIMEOUTS = Timeouts(connect_timeout_s=5, reconnect_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
 """Like the production timeouts, but shorter."""
 
 
@@ -69,7 +69,7 @@ class SshSite:
 
     async def connect(self) -> Remote:
         pool = await self._stack.enter_async_context(
-            ConnectionPool(inventory(host(self._server, state=self.state)), TEXTS, None, patience=SHORT_TIMEOUTS)
+            ConnectionPool(inventory(host(self._server, state=self.state)), TEXTS, None, timeouts=SHORT_TIMEOUTS)
         )
         remote = (await pool.open(["master-1"])).remotes["master-1"]
         assert not isinstance(remote, Output), remote

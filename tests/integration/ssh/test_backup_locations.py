@@ -19,23 +19,29 @@ import pytest
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.ssh.pool import ConnectionPool
-from orchestrator.adapters.stores.objects import ObjectFiles
-from orchestrator.adapters.stores.packed import pack, packing_of
+from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options
+from orchestrator.adapters.stores.objects import ObjectStoreFiles
 from orchestrator.adapters.stores.sftp import SftpFiles
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.catalog import backups_at, choose
-from orchestrator.app.sources.locations import located, open_location, open_store
+from orchestrator.app.sources.catalog import list_backups_at, resolve_snapshot_location
+from orchestrator.app.sources.locations import open_backup_store, open_location, readable_snapshot
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
-    FileFacts,
+    FileFingerprint,
     describe_backup,
-    facts_text,
-    name_of,
-    read_facts,
+    format_metadata,
+    make_backup_name,
+    read_backup_metadata,
 )
-from orchestrator.core.backups.locations import IDENTITY, Objects, parse_destination, parse_location, parse_snapshot
+from orchestrator.core.backups.locations import (
+    IDENTITY_FILE_VARIABLE,
+    ObjectStoreLocation,
+    parse_destination,
+    parse_location,
+    parse_snapshot,
+)
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError, UsageError
@@ -48,7 +54,7 @@ from tests.support.builders import masters, snapshot_facts
 from tests.support.snapshots import make_snapshot
 
 CLUSTER = "prod-1"
-FIRST, SECOND = (name_of(CLUSTER, f"2026-11-2{day}T03:00:07Z") for day in (2, 3))
+FIRST, SECOND = (make_backup_name(CLUSTER, f"2026-11-2{day}T03:00:07Z") for day in (2, 3))
 CONTENT = bytes(range(256)) * 80_000  # 20 MB: several parts of an upload, and not a multiple of their size
 KINDS = ("folder", "sftp", "s3")
 
@@ -107,11 +113,11 @@ async def store_backup(
 ) -> str:
     """Store ``content`` as a backup whose metadata describes ``described``."""
     await spool.receive(name, chunks(content), lambda _: None)
-    return await store.store(name, spool.part(name), backup_metadata(described), lambda _: None)
+    return await store.store(name, spool.part_path(name), backup_metadata(described), lambda _: None)
 
 
 async def test_backup_is_stored_listed_read_and_removed(site: BackupSite) -> None:
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         address = await store_backup(store, spool, FIRST)
         await store_backup(store, spool, SECOND)
         assert [(backup.name, backup.good) for backup in await store.list_backups(CLUSTER)] == [
@@ -119,17 +125,17 @@ async def test_backup_is_stored_listed_read_and_removed(site: BackupSite) -> Non
             (SECOND, True),
         ]
         assert await store.list_backups("prod") == ()
-        assert [backup.facts for backup in await backups_at(parse_location(site.address), None)] == [
+        assert [backup.metadata for backup in await list_backups_at(parse_location(site.address), None)] == [
             backup_metadata(CONTENT)
         ] * 2
         assert address == f"{site.address}/{FIRST}.db"
         await store.remove(f"{SECOND}.db")
         await store.remove(f"{SECOND}.db")
         assert [backup.name for backup in await store.list_backups(CLUSTER)] == [FIRST]
-    async with located(parse_location(address), QuietReporter()) as snapshot:
+    async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
         assert snapshot.path.read_bytes() == CONTENT
         assert snapshot.address == address
-        assert read_facts(snapshot.facts) == backup_metadata(CONTENT)
+        assert read_backup_metadata(snapshot.metadata) == backup_metadata(CONTENT)
         assert stat.S_IMODE(snapshot.path.stat().st_mode) == 0o600
         local_path = snapshot.path
     assert local_path.exists() == (site.address == str(site.files)), "a downloaded copy is deleted afterwards"
@@ -144,35 +150,35 @@ async def test_encrypted_backup_is_stored_listed_and_read_with_its_key(
 ) -> None:
     key, recipient = make_age_key(tmp_path / "key.txt")
     content = CORPUS.read_bytes()
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         await spool.receive(FIRST, chunks(content), lambda _: None)
-        file_facts = pack(spool.part(FIRST), packing_of("zstd", [recipient]))
+        file_facts = compress_and_encrypt(spool.part_path(FIRST), make_codec_options("zstd", [recipient]))
         metadata = backup_metadata(content).model_copy(update={"packed": file_facts})
-        address = await store.store(FIRST, spool.part(FIRST), metadata, lambda _: None)
+        address = await store.store(FIRST, spool.part_path(FIRST), metadata, lambda _: None)
         assert address == f"{site.address}/{FIRST}.db.zst.age"
         (stored,) = await store.list_backups(CLUSTER)
         assert (stored.name, stored.file, stored.good) == (FIRST, f"{FIRST}.db.zst.age", True)
-    monkeypatch.setenv(IDENTITY, str(key))
-    async with located(parse_location(address), QuietReporter()) as snapshot:
+    monkeypatch.setenv(IDENTITY_FILE_VARIABLE, str(key))
+    async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
         assert snapshot.path.read_bytes() == content
-        assert read_facts(snapshot.facts) == metadata
-    async with open_store(parse_destination(site.address)) as (store, _):
+        assert read_backup_metadata(snapshot.metadata) == metadata
+    async with open_backup_store(parse_destination(site.address)) as (store, _):
         await store.remove(stored.file)
         assert await store.list_backups() == ()
 
 
 async def test_extra_file_is_stored_and_removed_with_its_backup(site: BackupSite) -> None:
     name = f"{FIRST}.secrets.tar.age"
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         await store_backup(store, spool, FIRST)
         await spool.receive(name, chunks(b"encrypted"), lambda _: None)
-        sent = FileFacts(size_bytes=9, sha256=hashlib.sha256(b"encrypted").hexdigest())
-        address = await store.store_companion(name, spool.part(name), sent, lambda _: None)
+        sent = FileFingerprint(size_bytes=9, sha256=hashlib.sha256(b"encrypted").hexdigest())
+        address = await store.store_companion(name, spool.part_path(name), sent, lambda _: None)
         assert address == f"{site.address}/{name}"
         assert [backup.name for backup in await store.list_backups()] == [FIRST]
     async with open_location(parse_location(address)) as stored:
         assert b"".join([chunk async for chunk in stored.chunks()]) == b"encrypted"
-    async with open_store(parse_destination(site.address)) as (store, _):
+    async with open_backup_store(parse_destination(site.address)) as (store, _):
         await store.remove(f"{FIRST}.db")
     with pytest.raises(OrchestratorError):
         async with open_location(parse_location(address)) as stored:
@@ -180,16 +186,16 @@ async def test_extra_file_is_stored_and_removed_with_its_backup(site: BackupSite
 
 
 async def test_snapshot_without_metadata_is_read(site: BackupSite) -> None:
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         address = await store_backup(store, spool, FIRST)
     if site.files:
         (site.files / f"{FIRST}.json").unlink()
-        async with located(parse_location(address), QuietReporter()) as snapshot:
-            assert snapshot.facts == b""
+        async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
+            assert snapshot.metadata == b""
     else:
         location = parse_location(f"{site.address}/none.db")
-        assert isinstance(location, Objects)
-        assert await ObjectFiles(location).read_metadata() == b""
+        assert isinstance(location, ObjectStoreLocation)
+        assert await ObjectStoreFiles(location).read_metadata() == b""
 
 
 async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Sshd, tmp_path: Path) -> None:
@@ -197,17 +203,19 @@ async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Ss
     declared = inventory(host(sshd))
     for name in ("with facts.db", "without.db"):
         (tmp_path / name).write_bytes(CONTENT)
-    (tmp_path / "with facts.json").write_text(facts_text(backup_metadata(CONTENT)))
+    (tmp_path / "with facts.json").write_text(format_metadata(backup_metadata(CONTENT)))
     async with ConnectionPool(declared, read_templates(), None) as pool:
         opened = await pool.open(["master-1"])
         cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for name, expected in (("with facts.db", backup_metadata(CONTENT)), ("without.db", None)):
-            async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as snapshot:
+            async with readable_snapshot(
+                parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster
+            ) as snapshot:
                 assert snapshot.path.read_bytes() == CONTENT
-                assert (read_facts(snapshot.facts) if snapshot.facts else None) == expected
+                assert (read_backup_metadata(snapshot.metadata) if snapshot.metadata else None) == expected
         (tmp_path / "without.db.sha256").write_text("0" * 64)
         with pytest.raises(RefusedError, match="does not match its checksum file"):
-            async with located(parse_location(f"master-1:{tmp_path}/without.db"), QuietReporter(), cluster):
+            async with readable_snapshot(parse_location(f"master-1:{tmp_path}/without.db"), QuietReporter(), cluster):
                 pass
 
 
@@ -218,28 +226,33 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
     directory.mkdir()
     for name in (FIRST, SECOND):
         (directory / f"{name}.db").write_bytes(CONTENT)
-        (directory / f"{name}.json").write_text(facts_text(backup_metadata(CONTENT)))
+        (directory / f"{name}.json").write_text(format_metadata(backup_metadata(CONTENT)))
     (directory / "notes.db").write_text("no backup")
     async with ConnectionPool(declared, read_templates(), None) as pool:
         opened = await pool.open(["master-1"])
         cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for wanted in (f"master-1:{directory}/", "latest"):
-            assert str(await choose(parse_snapshot(wanted), cluster)) == f"master-1:{directory}/{SECOND}.db"
-        backups = await backups_at(parse_location(f"master-1:{directory}"), cluster)
+            assert (
+                str(await resolve_snapshot_location(parse_snapshot(wanted), cluster))
+                == f"master-1:{directory}/{SECOND}.db"
+            )
+        backups = await list_backups_at(parse_location(f"master-1:{directory}"), cluster)
         assert [(backup.name, backup.good) for backup in backups] == [("notes", False), (FIRST, True), (SECOND, True)]
         only_snapshot = tmp_path / "openshift/snapshot_2026-11-23_030007.db"
         only_snapshot.parent.mkdir()
         only_snapshot.write_bytes(CONTENT)
-        assert str(await choose(parse_snapshot(str(only_snapshot.parent)), cluster)) == str(only_snapshot)
+        assert str(await resolve_snapshot_location(parse_snapshot(str(only_snapshot.parent)), cluster)) == str(
+            only_snapshot
+        )
         with pytest.raises(UsageError, match="master-1: cannot list /none"):
-            await backups_at(parse_location("master-1:/none"), cluster)
+            await list_backups_at(parse_location("master-1:/none"), cluster)
 
 
 async def test_altered_upload_is_discarded(site: BackupSite) -> None:
     """A local directory is exempt, because there the very file that was hashed and read is renamed."""
     if site.address == str(site.files):
         return
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         await store_backup(store, spool, FIRST)
         for wrong in (CONTENT[:-1], b"x" + CONTENT[1:]):
             with pytest.raises(OrchestratorError, match="differs from the sent one"):
@@ -250,19 +263,19 @@ async def test_altered_upload_is_discarded(site: BackupSite) -> None:
 
 
 async def test_missing_snapshot_is_reported(site: BackupSite) -> None:
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         await store_backup(store, spool, FIRST)
     if site.address == str(site.files):
         return  # a missing local file is reported when it is read
     with pytest.raises(UsageError, match="cannot read"):
-        async with located(parse_location(f"{site.address}/none.db"), QuietReporter()):
+        async with readable_snapshot(parse_location(f"{site.address}/none.db"), QuietReporter()):
             pass
 
 
 async def test_existing_backup_is_not_overwritten(site: BackupSite) -> None:
     if site.address == str(site.files):
         return  # locally there is one spool and one name, so the second call holds the newer content
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         await store_backup(store, spool, FIRST)
         with pytest.raises(OrchestratorError):
             await store_backup(store, spool, FIRST)
@@ -274,7 +287,7 @@ def test_stored_snapshot_is_inspected(site: BackupSite, tmp_path: Path) -> None:
     path = make_snapshot(tmp_path / "snapshots", keys=50, value_bytes=100)
 
     async def upload() -> str:
-        async with open_store(parse_destination(site.address)) as (store, spool):
+        async with open_backup_store(parse_destination(site.address)) as (store, spool):
             return await store_backup(store, spool, FIRST, path.read_bytes(), described=path.read_bytes())
 
     address = asyncio.run(upload())
@@ -290,7 +303,7 @@ async def test_store_with_unknown_host_key_is_refused(home: Path, sshd: Sshd, tm
     config = home / ".ssh" / "config"
     config.write_text(f"{config.read_text()} StrictHostKeyChecking no\n".replace(str(sshd.known_hosts), "none"))
     with pytest.raises(UnreachableError, match="host key"):
-        async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
+        async with open_backup_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
             pass
     assert not (tmp_path / "kept").exists()
 
@@ -300,7 +313,7 @@ async def test_refused_login_is_reported(home: Path, sshd: Sshd, tmp_path: Path)
     config = home / ".ssh" / "config"
     config.write_text(config.read_text().replace(str(sshd.key), str(home / "other")))
     with pytest.raises(LoginError, match="refused"):
-        async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
+        async with open_backup_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
             pass
 
 
@@ -309,7 +322,7 @@ async def test_wrong_credentials_are_reported_but_not_printed(
 ) -> None:
     for name, value in {**swift.environment, "AWS_SECRET_ACCESS_KEY": "another-secret"}.items():
         monkeypatch.setenv(name, value)
-    async with open_store(parse_destination("s3://backups/wrong")) as (store, spool):
+    async with open_backup_store(parse_destination("s3://backups/wrong")) as (store, spool):
         with pytest.raises(LoginError) as raised:
             await store_backup(store, spool, FIRST)
     assert "another-secret" not in f"{raised.value} {raised.value.next_step}"
@@ -320,22 +333,22 @@ async def test_plain_http_requires_aws_allow_http(home: Path, swift: Swift, monk
         monkeypatch.setenv(name, value)
     monkeypatch.delenv("AWS_ALLOW_HTTP")
     with pytest.raises(OrchestratorError):
-        async with located(parse_location("s3://backups/any.db"), QuietReporter()):
+        async with readable_snapshot(parse_location("s3://backups/any.db"), QuietReporter()):
             pass
 
 
 async def test_checksum_file_is_verified(site: BackupSite) -> None:
-    async with open_store(parse_destination(site.address)) as (store, spool):
+    async with open_backup_store(parse_destination(site.address)) as (store, spool):
         for name, recorded in (("good.db", b"data"), ("bad.db", b"other")):
             line = f"{hashlib.sha256(recorded).hexdigest()}  {name}\n".encode()
             for file, content in ((name, b"data"), (f"{name}.sha256", line)):
                 sha256 = await spool.receive(file, chunks(content), lambda _: None)
-                sent = FileFacts(size_bytes=len(content), sha256=sha256)
-                await store.store_companion(file, spool.part(file), sent, lambda _: None)
-    async with located(parse_location(f"{site.address}/good.db"), QuietReporter()) as snapshot:
+                sent = FileFingerprint(size_bytes=len(content), sha256=sha256)
+                await store.store_companion(file, spool.part_path(file), sent, lambda _: None)
+    async with readable_snapshot(parse_location(f"{site.address}/good.db"), QuietReporter()) as snapshot:
         assert snapshot.path.read_bytes() == b"data"
     with pytest.raises(RefusedError, match="does not match its checksum file"):
-        async with located(parse_location(f"{site.address}/bad.db"), QuietReporter()):
+        async with readable_snapshot(parse_location(f"{site.address}/bad.db"), QuietReporter()):
             pass
 
 
@@ -345,8 +358,8 @@ async def test_sftp_upload_is_kept_if_it_cannot_be_read_back(
     def unreadable(*_: object) -> None:
         raise asyncssh.SFTPPermissionDenied("Permission denied")
 
-    monkeypatch.setattr(SftpFiles, "_pieces", unreadable)
-    async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))) as (store, spool):
+    monkeypatch.setattr(SftpFiles, "_read_chunks", unreadable)
+    async with open_backup_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))) as (store, spool):
         with pytest.raises(OrchestratorError, match="cannot be read back: Permission denied"):
             await store_backup(store, spool, FIRST, b"data", described=b"data")
     assert (tmp_path / "kept" / f"{FIRST}.part").read_bytes() == b"data"

@@ -17,20 +17,20 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.ssh.config import read_config
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
-from orchestrator.adapters.ssh.route import route
+from orchestrator.adapters.ssh.route import resolve_host_endpoint
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import ActionResult, Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
-from orchestrator.engine.observe import observe, refuse_silent
+from orchestrator.engine.observe import observe, raise_if_unreachable
 from orchestrator.errors import LoginError, UsageError
 from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 from tests.support.logins import log_in_all
 
-ONE_TRY = Timeouts(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
-ONE_LONG_TRY = Timeouts(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
+ONE_TRY = Timeouts(connect_timeout_s=1, connect_tries=1, reconnect_s=1)
+ONE_LONG_TRY = Timeouts(connect_timeout_s=15, connect_tries=1, reconnect_s=1)
 """For logins that must succeed, which can take seconds on a busy machine."""
 
 
@@ -56,7 +56,7 @@ async def connect(
     *hosts: Host, patience: Timeouts = SHORT_TIMEOUTS
 ) -> AsyncIterator[tuple[ConnectionPool, Remote | Output]]:
     """Open a connection pool. Yield the pool and the result of connecting to the first host."""
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=patience) as pool:
         yield pool, (await log_in_all(pool, [hosts[0].name]))[hosts[0].name]
 
 
@@ -193,9 +193,9 @@ async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None
 
 async def negotiated_cipher(host: Host) -> str:
     """Return the cipher of a connection to the host."""
-    link = Connection(route(host, inventory(host)), None, SHORT_TIMEOUTS)
+    link = Connection(resolve_host_endpoint(host, inventory(host)), None, SHORT_TIMEOUTS)
     try:
-        return str((await link.connection()).get_extra_info("send_cipher"))
+        return str((await link.ensure_connected()).get_extra_info("send_cipher"))
     finally:
         await link.close()
 
@@ -267,11 +267,11 @@ async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
     keys = server.directory / "authorized_keys"
     keys.write_text(f"command=\"echo '{notice}'; exit 142\" {keys.read_text()}")
     master = host(server)
-    async with ConnectionPool(inventory(master), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(master), TEXTS, None, timeouts=SHORT_TIMEOUTS) as pool:
         opened = await pool.open([master.name])
         observation = await observe(inventory(master), opened, DISTROS["kublr"], Scripts(TEXTS), SystemClock())
     with pytest.raises(LoginError, match='no shell for this login: Please login as the user "debian"'):
-        refuse_silent(observation.silent)
+        raise_if_unreachable(observation.unreachable)
 
 
 async def test_encrypted_key_without_agent_is_reported(server: Sshd, tmp_path: Path) -> None:
@@ -388,7 +388,7 @@ async def test_unresponsive_host_is_unreachable(sshd: Sshd) -> None:
 async def test_connection_is_retried(server: Sshd) -> None:
     server.stop()
     timeouts = Timeouts(connect_timeout_s=3, connect_tries=30)
-    async with ConnectionPool(inventory(host(server)), TEXTS, None, patience=timeouts) as pool:
+    async with ConnectionPool(inventory(host(server)), TEXTS, None, timeouts=timeouts) as pool:
         opening = asyncio.create_task(log_in_all(pool, ["master-1"]))
         await asyncio.sleep(0.3)
         server.start()
@@ -412,7 +412,7 @@ async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
 
 async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Timeouts(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
+    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, keepalive_s=60)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
@@ -425,7 +425,7 @@ async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> No
 
 async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Timeouts(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
+    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, keepalive_s=0.3)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
@@ -440,7 +440,7 @@ async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_pa
 
 async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=ONE_LONG_TRY) as pool:
         opened_hosts = await log_in_all(pool, ["master-1", "master-2"])
     assert isinstance(opened_hosts["master-2"], Output)
     assert not isinstance(opened_hosts["master-1"], Output)
@@ -490,7 +490,7 @@ def login_count(server: Sshd) -> int:
 
 async def test_bastion_is_opened_once_and_shared(sshd: Sshd, server: Sshd) -> None:
     masters = [host(sshd, name=f"master-{n}", jump="bastion-1") for n in (1, 2, 3)]
-    async with ConnectionPool(inventory(*masters, bastion(server)), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(*masters, bastion(server)), TEXTS, None, timeouts=SHORT_TIMEOUTS) as pool:
         # Equal routes would share one connection, so three masters behind one sshd need three names.
         remotes = await log_in_all(pool, [master.name for master in masters])
         for remote in remotes.values():
@@ -519,7 +519,7 @@ async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: S
         host(sshd, name=f"master-{n}", config=str(config), user=user)
         for n, user in ((1, login_name()), (2, "no-such-user"))
     ]
-    async with ConnectionPool(inventory(*masters), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(*masters), TEXTS, None, timeouts=SHORT_TIMEOUTS) as pool:
         remotes = await log_in_all(pool, ["master-1", "master-2"])
         assert await echo_hello(remotes["master-1"]) == "hello\n"
         refused = remotes["master-2"]

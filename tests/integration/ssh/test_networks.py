@@ -14,7 +14,7 @@ from tests.integration.ssh.sshd import Sshd
 
 
 async def connect_and_check(declared: Host, directory: Path) -> None:
-    async with ConnectionPool(inventory(declared), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(declared), TEXTS, None, timeouts=SHORT_TIMEOUTS) as pool:
         await check_every_operation((await pool.open([declared.name])).remotes[declared.name], directory)
 
 

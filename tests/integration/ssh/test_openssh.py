@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.ssh import openssh
-from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
-from orchestrator.adapters.ssh.pool import MOST_LOOKUPS, ConnectionPool
-from orchestrator.adapters.ssh.route import Endpoint, route
+from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
+from orchestrator.adapters.ssh.pool import MAX_CONCURRENT_LOOKUPS, ConnectionPool
+from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.errors import UsageError
 from tests.integration.ssh.conftest import TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, free_port, login_name, make_key
@@ -72,15 +72,15 @@ class Laptop:
     def endpoint(self, config: Path, address: str = "m1") -> Endpoint:
         unset = {"port": None, "user": None, "key": None, "known_hosts": ()}
         master = host(self.server, config=str(config), **unset).model_copy(update={"address": address})
-        return route(master, inventory(master))
+        return resolve_host_endpoint(master, inventory(master))
 
     async def log_in(self, endpoint: Endpoint, patience: Timeouts = LONG_TIMEOUTS) -> str:
-        """Return the key that the product logs in with. Raise NoAnswerError if the login fails."""
+        """Return the key that the product logs in with. Raise SshError if the login fails."""
         start = len(self.server.log)
         via = Connection(endpoint.via, None, patience) if endpoint.via else None
         link = Connection(endpoint, via, patience)
         try:
-            await (await link.connection()).run("true", check=True)
+            await (await link.ensure_connected()).run("true", check=True)
         finally:
             await link.close()
             if via:
@@ -178,7 +178,7 @@ async def test_login_fails_when_ssh_fails(laptop: Laptop, case: str, monkeypatch
     config = laptop.config(REFUSALS[case])
     assert laptop.ssh(config) is None
     for endpoint in resolve_both_ways(laptop, config, monkeypatch):
-        with pytest.raises(NoAnswerError):
+        with pytest.raises(SshError):
             await laptop.log_in(endpoint)
 
 
@@ -212,13 +212,13 @@ async def test_revoked_key_is_refused_like_ssh_does(laptop: Laptop, tmp_path: Pa
     (tmp_path / "known").write_bytes(text.format(key=key, entry=f"[127.0.0.1]:{laptop.server.port} {key}").encode())
     config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known")
     assert laptop.ssh(config) is None
-    with pytest.raises(NoAnswerError, match="host key revoked"):
+    with pytest.raises(SshError, match="host key revoked"):
         await laptop.log_in(laptop.endpoint(config))
 
 
 async def test_stderr_of_a_proxy_is_in_the_error(laptop: Laptop) -> None:
     config = laptop.config("ProxyCommand sh -c 'printf \"Token has\\nexpired\\033\\n\" >&2; exit 255'")
-    with pytest.raises(NoAnswerError, match=r"ProxyCommand failed with exit status 255: Token has expired$"):
+    with pytest.raises(SshError, match=r"ProxyCommand failed with exit status 255: Token has expired$"):
         await laptop.log_in(laptop.endpoint(config))
 
 
@@ -243,7 +243,7 @@ async def test_connect_timeout_of_ssh_config_extends_login_timeout(laptop: Lapto
 
 async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp_path: Path) -> None:
     config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known\nProxyCommand {{nc}} %p")
-    with pytest.raises(NoAnswerError, match="then add it: ssh -F") as raised:
+    with pytest.raises(SshError, match="then add it: ssh -F") as raised:
         await laptop.log_in(laptop.endpoint(config))
     command = raised.value.detail.partition("then add it: ")[2].replace("Checking=ask", "Checking=accept-new")
     subprocess.run(["sh", "-c", command], stdin=subprocess.DEVNULL, capture_output=True, check=True)
@@ -253,15 +253,16 @@ async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp
 async def test_lookups_are_concurrent_and_bounded(laptop: Laptop, tmp_path: Path) -> None:
     marks, probe = tmp_path / "marks", tmp_path / "probe"
     probe.write_text(
-        f"echo 1 >>{marks}; until [ $(wc -l <{marks}) -ge {MOST_LOOKUPS} ]; do sleep 0.05; done; echo -1 >>{marks}"
+        f"echo 1 >>{marks}; until [ $(wc -l <{marks}) -ge {MAX_CONCURRENT_LOOKUPS} ]; do sleep 0.05; "
+        f"done; echo -1 >>{marks}"
     )
     config, port = laptop.config(f'HostName 127.0.0.1\nMatch exec "sh {probe}"'), free_port()
     hosts = [host(laptop.server, name=f"m{n}", address=f"m{n}", port=port, config=str(config)) for n in range(12)]
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=LONG_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=LONG_TIMEOUTS) as pool:
         await pool.open([master.name for master in hosts])
     deltas = [int(mark) for mark in marks.read_text().split()]
     assert deltas.count(1) == len(hosts)
-    assert max(sum(deltas[:end]) for end in range(len(deltas))) == MOST_LOOKUPS
+    assert max(sum(deltas[:end]) for end in range(len(deltas))) == MAX_CONCURRENT_LOOKUPS
 
 
 async def test_open_files_limit_is_raised(laptop: Laptop) -> None:

@@ -16,16 +16,16 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.compression import Limit
-from orchestrator.adapters.ssh.distributor import SshCarrier
+from orchestrator.adapters.push_source import FileSource
+from orchestrator.adapters.ssh.compression import BandwidthLimit
+from orchestrator.adapters.ssh.distributor import SshFileDistributor
 from orchestrator.adapters.ssh.pool import ConnectionPool
-from orchestrator.adapters.ssh.relay import End
+from orchestrator.adapters.ssh.relay import RelayHost
 from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.model.plan import Push
 from orchestrator.core.transfer import chains
-from orchestrator.core.transfer.relay import Link, Packing, Relay
+from orchestrator.core.transfer.relay import Link, Relay, TransferCompression
 from orchestrator.engine import transfer as transfer_module
 from orchestrator.engine.transfer import Transfers
 from orchestrator.ports import PushSource
@@ -87,13 +87,15 @@ class RelaySite:
         for name, remote in self.remotes.items():
             assert (await remote.settle(run_of(name), attempt, 5)).ok
 
-    def end(self, name: str) -> End:
-        end = self.remotes[name].end()
+    def end(self, name: str) -> RelayHost:
+        end = self.remotes[name].relay_host()
         return replace(end, functions=f"{end.functions}\n{self.hostile.get(name, '')}")
 
     def transfers(self, attempt: str = FIRST, *, relay: Relay | None = None, limit: float = 0) -> Transfers:
-        relay = relay or Relay(packing=Packing.ZSTD, links=self.links)
-        carrier = SshCarrier({name: partial(self.end, name) for name in self.remotes}, relay, Limit(limit))
+        relay = relay or Relay(packing=TransferCompression.ZSTD, links=self.links)
+        carrier = SshFileDistributor(
+            {name: partial(self.end, name) for name in self.remotes}, relay, BandwidthLimit(limit)
+        )
         return Transfers(relay, carrier, attempt, self.notes.append)
 
     async def bring(
@@ -108,7 +110,7 @@ class RelaySite:
             async def open_source() -> PushSource:
                 return source
 
-            return await transfers.bring(name, push, open_source, lambda done, total: reported.append(done))
+            return await transfers.copy_to(name, push, open_source, lambda done, total: reported.append(done))
 
         try:
             async with asyncio.timeout(90):
@@ -130,7 +132,7 @@ async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_pat
     """Three connected hosts. An indirect parameter overrides some of the timeouts."""
     hosts = [host(servers[name], state=tmp_path / name, name=name, node=name) for name in NAMES]
     patience = replace(SHORT_TIMEOUTS, **getattr(request, "param", {}))
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=patience) as pool:
         site = RelaySite(tmp_path, servers)
         opened = await pool.open(NAMES)
         assert opened.failures == {}
@@ -169,8 +171,8 @@ def all_hosts_have(site: RelaySite, source: Path) -> bool:
     return all(sha256(site.path(name)) == sha256(source) for name in NAMES)
 
 
-@pytest.mark.parametrize("packing", list(Packing))
-async def test_laptop_sends_once_and_every_host_gets_file(site: RelaySite, packing: Packing) -> None:
+@pytest.mark.parametrize("packing", list(TransferCompression))
+async def test_laptop_sends_once_and_every_host_gets_file(site: RelaySite, packing: TransferCompression) -> None:
     source = CountingSource(write_sample_file(site.directory / "source", 20_000_000))
     outcomes = await site.bring(site.transfers(relay=Relay(packing=packing, links=site.links)), source)
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
@@ -224,7 +226,7 @@ async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
         return source
 
     transfers = site.transfers()
-    outcome = await transfers.bring("two", push, open_source, lambda done, total: None)
+    outcome = await transfers.copy_to("two", push, open_source, lambda done, total: None)
     await transfers.close()
     assert outcome.result is ActionResult.DONE
     assert sha256(site.path("two")) == sha256(path)
@@ -233,7 +235,8 @@ async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
 
 FAULTY_SENDERS = {
     "other bytes": """record_and_exec='case $2 in ssh) shift; tr a b | "$@"; exit ;; esac; '$record_and_exec""",
-    "nothing": """record_and_exec='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; '$record_and_exec""",
+    "nothing": """record_and_exec='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; "
+    "'$record_and_exec""",
     "failures without end": "forward() { while echo gave 1 no; do sleep 0.01; done; }",
     "progress without end": "forward() { while echo at 1; do sleep 0.1; done; }",
 }
@@ -243,10 +246,10 @@ FAULTY_SENDERS = {
 async def test_faulty_sender_is_reported_and_bypassed(
     site: RelaySite, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(transfer_module, "STILL_S", 5.0)
+    monkeypatch.setattr(transfer_module, "STALL_TIMEOUT_S", 5.0)
     path = write_sample_file(site.directory / "source", 3_000_000)
     site.hostile["one"] = FAULTY_SENDERS[fault]
-    relay = Relay(packing=Packing.NONE, links=site.links)
+    relay = Relay(packing=TransferCompression.NONE, links=site.links)
     outcomes = await site.bring(site.transfers(relay=relay), FileSource(path), NAMES[:2])
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert sha256(site.path("two")) == sha256(path)
@@ -257,7 +260,7 @@ async def test_faulty_sender_is_reported_even_if_replaced_immediately(site: Rela
     path = write_sample_file(site.directory / "source", 3_000_000)
     ends_last = 'adopt() { sleep 1 && mv "$6" "$4" && echo whole; }'
     site.hostile["two"] = f"{FAULTY_SENDERS['other bytes']}\n{ends_last}"
-    await site.bring(site.transfers(relay=Relay(packing=Packing.NONE, links=site.links)), FileSource(path))
+    await site.bring(site.transfers(relay=Relay(packing=TransferCompression.NONE, links=site.links)), FileSource(path))
     assert all_hosts_have(site, path)
     assert site.notes == ["two cannot send it to three: nothing intact has arrived"]
 
@@ -267,7 +270,7 @@ async def test_flooding_host_does_not_block_others(
     site: RelaySite, flood: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orchestrator.adapters.ssh.relay.READY_S", 8.0)
-    monkeypatch.setattr(transfer_module, "MOST_TRIES", 2)
+    monkeypatch.setattr(transfer_module, "MAX_TRIES", 2)
     path = write_sample_file(site.directory / "source", 3_000_000)
     site.hostile["two"] = f"take() {{ {flood}; }}"
     outcomes = await site.bring(site.transfers(), FileSource(path), NAMES[:2])
@@ -295,7 +298,7 @@ async def test_file_with_wrong_sha256_is_refused(site: RelaySite) -> None:
         return FileSource(path)
 
     transfers = site.transfers()
-    outcome = await transfers.bring("one", push, open_source, lambda done, total: None)
+    outcome = await transfers.copy_to("one", push, open_source, lambda done, total: None)
     await transfers.close()
     assert outcome.result is ActionResult.FAILED and sha256(path) in outcome.detail
     for part in site.path("one").parent.glob("*.part.*"):
@@ -304,7 +307,7 @@ async def test_file_with_wrong_sha256_is_refused(site: RelaySite) -> None:
 
 async def test_without_links_each_host_gets_file_from_laptop(site: RelaySite) -> None:
     source = CountingSource(write_sample_file(site.directory / "source", 5_000_000))
-    outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP)), source)
+    outcomes = await site.bring(site.transfers(relay=Relay(packing=TransferCompression.GZIP)), source)
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, site.directory / "source")
     assert source.read_bytes == 3 * source.size_bytes
@@ -316,7 +319,9 @@ async def test_nothing_is_relayed_to_host_with_unexpected_key(site: RelaySite) -
     links = tuple(
         link.model_copy(update={"host_key": wrong_key}) if link.taker == "three" else link for link in site.links
     )
-    outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
+    outcomes = await site.bring(
+        site.transfers(relay=Relay(packing=TransferCompression.ZSTD, links=links)), FileSource(path)
+    )
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert any("three" in note and "erification failed" in note for note in site.notes), site.notes
@@ -328,7 +333,9 @@ async def test_receiver_that_cannot_listen_reports_its_own_reason(site: RelaySit
     links = tuple(
         link.model_copy(update={"keys": "/dev/null/x"}) if link.taker == "two" else link for link in site.links
     )
-    outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP, links=links)), FileSource(path))
+    outcomes = await site.bring(
+        site.transfers(relay=Relay(packing=TransferCompression.GZIP, links=links)), FileSource(path)
+    )
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert any("to two: two is not ready: " in note and "cannot add a line" in note for note in site.notes), site.notes
@@ -354,12 +361,14 @@ async def test_slow_host_does_not_delay_others(site: RelaySite, monkeypatch: pyt
 
 async def test_hanging_sender_is_replaced(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
     path = write_sample_file(site.directory / "source", 3_000_000)
-    monkeypatch.setattr(transfer_module, "STILL_S", 6.0)
+    monkeypatch.setattr(transfer_module, "STALL_TIMEOUT_S", 6.0)
     monkeypatch.setattr(chains, "LATE_S", 60.0)  # otherwise the sender would be classed as slow first
     listening = socket.create_server(("127.0.0.1", 0))  # accepts the connection and never responds
     dead = site.link("one", "two").model_copy(update={"port": listening.getsockname()[1]})
     links = tuple(dead if (link.giver, link.taker) == ("one", "two") else link for link in site.links)
-    outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
+    outcomes = await site.bring(
+        site.transfers(relay=Relay(packing=TransferCompression.ZSTD, links=links)), FileSource(path)
+    )
     listening.close()
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.source import BytesSource, FileSource, RemoteSource
+from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.core.model.outcome import ActionResult, ActionState, Command, Failure, Output
 from orchestrator.ports import HostReadError, Remote
 from tests.integration.ssh.conftest import Site

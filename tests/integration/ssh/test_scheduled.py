@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.age import read_public_keys
-from orchestrator.adapters.stores.packed import decrypt
+from orchestrator.adapters.stores.codec import decrypt
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.integration.templates.scheduled import run, script
 from tests.support.age_keys import CORPUS

@@ -15,15 +15,15 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.stores.age import decrypt, read_recipients
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.backups.secrets import keep_secrets
+from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.restore import undo
 from orchestrator.app.restore.put_back import plan_put_back
 from orchestrator.app.runs import execute
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.locations import open_store
+from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.core.backups.host_changes import FileState
-from orchestrator.core.backups.host_files import Archived
-from orchestrator.core.backups.locations import IDENTITY, parse_destination
+from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, parse_destination
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Plan
@@ -68,13 +68,13 @@ async def open_cluster(declared: Inventory) -> AsyncIterator[Cluster]:
         yield Cluster(declared, KUBLR, Scripts(read_templates()), hosts, SystemClock(), QuietReporter())
 
 
-async def save_archive(declared: Inventory, directory: Path, recipient: str) -> Archived:
+async def save_archive(declared: Inventory, directory: Path, recipient: str) -> StoredArchive:
     async with (
         open_cluster(declared) as cluster,
-        open_store(parse_destination(str(directory)), private=True) as (store, spool),
+        open_backup_store(parse_destination(str(directory)), private=True) as (store, spool),
     ):
         views, recipients = builders.masters(len(MASTERS)), read_recipients([recipient])
-        return await keep_secrets(cluster, store, spool, views, (NAME, AT_UTC), recipients)
+        return await store_secrets_archive(cluster, store, spool, views, (NAME, AT_UTC), recipients)
 
 
 async def test_archive_can_be_extracted_with_tar(declared: Inventory, tmp_path: Path) -> None:
@@ -107,7 +107,7 @@ async def test_master_with_symlink_outside_archive_is_skipped(declared: Inventor
 async def archive(declared: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     """The address of an archive of both masters. The laptop has the key to decrypt it."""
     key, recipient = make_age_key(tmp_path / "key.txt")
-    monkeypatch.setenv(IDENTITY, str(key))
+    monkeypatch.setenv(IDENTITY_FILE_VARIABLE, str(key))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "laptop"))
     return (await save_archive(declared, tmp_path / "backups", recipient)).path
 
@@ -159,7 +159,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
-        await undo.carry_out(undo_plan)
+        await undo.execute_undo(undo_plan)
         assert file_listing(tmp_path / "master-1/etc") == before
         assert tree(tmp_path / "master-2/etc").keys() == set()
 
@@ -172,7 +172,7 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
         planned = await plan_put_back(cluster, archive, INVENTORY)
         assert planned.plan is not None
         await execute.run_plan(cluster, planned.plan)
-        await undo.carry_out(await undo.plan_undo(cluster, "finish", planned.plan.run))
+        await undo.execute_undo(await undo.plan_undo(cluster, "finish", planned.plan.run))
         with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
             await undo.plan_undo(cluster, "rollback", planned.plan.run)
     assert key.read_text() == "SECRET of all"

@@ -42,5 +42,5 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 @pytest.mark.parametrize("shell", SHELLS)
 async def test_every_operation_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
     declared = host(server, user=login_of(shell), state=tmp_path / "state")
-    async with ConnectionPool(inventory(declared), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(declared), TEXTS, None, timeouts=SHORT_TIMEOUTS) as pool:
         await check_every_operation((await pool.open(["master-1"])).remotes["master-1"], tmp_path)

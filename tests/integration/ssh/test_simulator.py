@@ -10,7 +10,7 @@ from typing import Protocol
 
 import pytest
 
-from orchestrator.adapters.source import BytesSource
+from orchestrator.adapters.push_source import BytesSource
 from orchestrator.core.model.outcome import ActionResult, ActionState, Command
 from orchestrator.ports import HostReadError, Remote
 from tests.integration.ssh.conftest import SshSite, ssh_site

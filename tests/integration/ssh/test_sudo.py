@@ -59,7 +59,7 @@ async def login(
         return password or ""
 
     declared = host(sshd, user=user, sudo=sudo, state=state)
-    async with ConnectionPool(inventory(declared), TEXTS, ask if password else None, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(declared), TEXTS, ask if password else None, timeouts=SHORT_TIMEOUTS) as pool:
         yield (await log_in_all(pool, ["master-1"]))["master-1"], asked
 
 
@@ -189,7 +189,7 @@ async def test_mistyped_password_does_not_lock_the_account(sshd: Sshd, faillock_
         return "mistyped"
 
     hosts = [host(sshd, name=f"master-{number}", user=FAILLOCK) for number in (1, 2, 3)]
-    async with ConnectionPool(inventory(*hosts), TEXTS, ask, patience=SHORT_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, ask, timeouts=SHORT_TIMEOUTS) as pool:
         outputs = await log_in_all(pool, [master.name for master in hosts])
     details = [output.detail for output in outputs.values() if isinstance(output, Output)]
     assert sum("sudo refused the password" in detail for detail in details) == 1

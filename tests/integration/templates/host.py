@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.command_text import look_words, run_text
+from orchestrator.adapters.ssh.command_text import action_script, query_argv_and_stdin
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
@@ -68,18 +68,18 @@ class FakeHost:
 
     def act(self, file: str, /, **values: object) -> Ended:
         """Run a script as an act of this run and attempt."""
-        text = run_text(self._command(file, values))
+        text = action_script(self._command(file, values))
         (self.folder / "run").write_text(text)
         return self._ended((*self.shell, str(self.folder / "run")), "")
 
     def look(self, file: str, /, **values: object) -> Ended:
         """Run a script as a look: its text is on standard input."""
-        words, stdin = look_words(self._command(file, values))
+        words, stdin = query_argv_and_stdin(self._command(file, values))
         return self._ended((*self.shell, *words[words.index("sh") + 1 :]), stdin.decode())
 
     def look_bytes(self, file: str, /, **values: object) -> bytes:
         """Run a look and return its output as bytes, if it is not text."""
-        words, stdin = look_words(self._command(file, values))
+        words, stdin = query_argv_and_stdin(self._command(file, values))
         argv = (*self.shell, *words[words.index("sh") + 1 :])
         return subprocess.run(
             argv, input=stdin, capture_output=True, timeout=60, cwd="/", env=self._variables, check=True

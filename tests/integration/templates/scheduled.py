@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.catalog import ScheduledFacts, read_facts
-from orchestrator.core.backups.schedules import Terms, wanted
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata, read_backup_metadata
+from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.distros import KUBLR
@@ -33,8 +33,12 @@ def script(
     cluster = cluster.model_copy(
         update={"hosts": tuple(it.model_copy(update={"paths": paths}) for it in cluster.hosts)}
     )
-    terms = Terms(3600, 1, str(host.root / "backups"), keep, keep_days, encrypt_to=encrypt_to, verify_s=verify_s)
-    texts = wanted(cluster, views or builders.masters(), KUBLR, builders.scripts(), read_templates(), terms)["master-1"]
+    terms = ScheduleSettings(
+        3600, 1, str(host.root / "backups"), keep, keep_days, encrypt_to=encrypt_to, verify_s=verify_s
+    )
+    texts = render_schedule_files(
+        cluster, views or builders.masters(), KUBLR, builders.scripts(), read_templates(), terms
+    )["master-1"]
     for name, text in texts.items():
         kind = "verify" if "verify-" in name else "backup"
         (host.root / f"{kind}{Path(name).suffix}").write_text(text)
@@ -55,11 +59,11 @@ def told(host: FakeHost, name: str) -> str:
     return path.read_text() if path.exists() else ""
 
 
-def beside(host: FakeHost) -> ScheduledFacts:
+def beside(host: FakeHost) -> ScheduledBackupMetadata:
     """Return the facts of the only backup."""
     (path,) = (host.root / "backups").glob("*.json")
     assert path.with_suffix(".db").exists()
     assert path.stat().st_mode & 0o777 == 0o600
-    found = read_facts(path.read_bytes())
-    assert isinstance(found, ScheduledFacts)
+    found = read_backup_metadata(path.read_bytes())
+    assert isinstance(found, ScheduledBackupMetadata)
     return found

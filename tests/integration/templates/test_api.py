@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from orchestrator.core.proof.api_answers import ApiAnswers, read_api
+from orchestrator.core.proof.api_queries import ApiServerResponses, read_api_responses
 from tests.integration.templates.host import RUN, FakeHost, tree
 from tests.integration.templates.https import OLD_CURL, https_server
 from tools.demo.certificates import CertificateAuthority
@@ -157,7 +157,7 @@ def kubeconfig(host: FakeHost, pki: Path, *, ca: str = "ca", inline: bool = True
     return path
 
 
-def ask(host: FakeHost, server: Server, path: Path, **changed: object) -> ApiAnswers:
+def ask(host: FakeHost, server: Server, path: Path, **changed: object) -> ApiServerResponses:
     values: dict[str, object] = {
         "state": host.state,
         "run": RUN,
@@ -173,12 +173,12 @@ def ask(host: FakeHost, server: Server, path: Path, **changed: object) -> ApiAns
     assert tree(host.state) == before, "it leaves a file behind"
     assert SECRET not in ended.stdout
     assert "PRIVATE" not in ended.stdout + ended.stderr
-    return read_api("m1", ended.stdout)
+    return read_api_responses("m1", ended.stdout)
 
 
 @pytest.mark.parametrize("inline", [True, False])
 def test_an_api_server_says_what_it_serves(host: FakeHost, server: Server, inline: bool) -> None:
-    assert ask(host, server, kubeconfig(host, server.pki, inline=inline)) == ApiAnswers(
+    assert ask(host, server, kubeconfig(host, server.pki, inline=inline)) == ApiServerResponses(
         host="m1",
         readyz="ok",
         counts={"/configmaps": 0, "/secrets": 59, "example.com/widgets": 1, "gone.example.com/things": None},
@@ -211,7 +211,7 @@ def test_without_time_there_is_no_watch(host: FakeHost, server: Server, fakes: F
 def test_one_that_is_not_ready_is_asked_nothing_else(host: FakeHost, server: Server, fakes: Fakes) -> None:
     fakes.ready = "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed"
     found = ask(host, server, kubeconfig(host, server.pki))
-    assert found == ApiAnswers(host="m1", readyz="etcd failed: reason withheld")
+    assert found == ApiServerResponses(host="m1", readyz="etcd failed: reason withheld")
     assert set(fakes.asked) == {"/readyz"}
 
 
@@ -324,7 +324,7 @@ def test_a_hardened_server_is_asked_with_a_login(
 ) -> None:
     fakes.refusal, fakes.ready = refusal, ready
     path = kubeconfig(host, server.pki)
-    assert barrier_opens(host, server, path) is ask(host, server, path).is_asked is (ready == "ok")
+    assert barrier_opens(host, server, path) is ask(host, server, path).is_fully_queried is (ready == "ok")
 
 
 def test_a_hardened_server_without_a_login_is_not_called_ready(host: FakeHost, server: Server, fakes: Fakes) -> None:

@@ -15,7 +15,7 @@ import pytest
 
 from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.runs.markers import parse_acts
+from orchestrator.core.runs.markers import parse_action_records
 from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, Ended, FakeHost
 
 pytestmark = pytest.mark.every_shell
@@ -133,7 +133,7 @@ def test_observed_run_has_claim_attempts_and_acts(host: FakeHost) -> None:
     claim = parse_claim(facts["claim"], facts["silent_s"])
     assert claim is not None
     assert claim.is_held
-    assert parse_acts(facts["acts"]) == (
+    assert parse_action_records(facts["acts"]) == (
         ActionRecord("keep.copy", 1, ActionState.ENDED, 3),
         ActionRecord("keep.copy", 2, ActionState.ENDED, 0),
     )
@@ -157,7 +157,7 @@ def test_observed_act_is_running_while_its_process_exists(host: FakeHost, proces
     for attempt, started in (("1-a1b2", "another-boot 1 2"), ("2-c3d4", process)):
         (step / attempt).mkdir(parents=True)
         (step / attempt / "started").write_text(f"{started} 1763777407\n")
-    acts = parse_acts(host.facts("observe/run.sh", state=host.state, run=RUN)["acts"])
+    acts = parse_action_records(host.facts("observe/run.sh", state=host.state, run=RUN)["acts"])
     assert acts == (
         ActionRecord("keep.copy", 1, ActionState.DIED),
         ActionRecord("keep.copy", 2, ActionState.RUNNING),

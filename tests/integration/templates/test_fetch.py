@@ -18,10 +18,10 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.hosts.http import HttpAnswer, parse_http
+from orchestrator.core.hosts.http import RawHttpResponse, parse_http
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.proof.judges import read_shown
-from orchestrator.core.proof.restored import Shown
+from orchestrator.core.proof.judges import read_restore_output
+from orchestrator.core.proof.restored import RestoreOutput
 from tests.integration.templates.host import RUN, Ended, FakeHost, client_values, peer_values
 from tests.integration.templates.https import OLD_CURL, https_server
 from tools.demo.certificates import CertificateAuthority
@@ -104,7 +104,9 @@ def asking(request: pytest.FixtureRequest, host: FakeHost) -> FakeHost:
     return replace(host, environment={"PATH": f"{host.programs}:{bare}"})
 
 
-def ask(host: FakeHost, server: Server, url: str, tls: tuple[Path, Path, Path] | None = None) -> dict[str, HttpAnswer]:
+def ask(
+    host: FakeHost, server: Server, url: str, tls: tuple[Path, Path, Path] | None = None
+) -> dict[str, RawHttpResponse]:
     """Run `workers/is_node_ready.sh`, which sends two POST requests with a body; return the answers."""
     facts = host.facts(
         "workers/is_node_ready.sh",
@@ -139,19 +141,19 @@ def test_a_proxy_of_the_host_is_not_asked(asking: FakeHost, server: Server) -> N
 
 def test_a_server_of_another_name_is_not_believed(asking: FakeHost, server: Server) -> None:
     for name in ("etcd9.kublr.local", "127.0.0.9"):
-        assert list(ask(asking, server, server.url(name)).values()) == [HttpAnswer()] * 2
+        assert list(ask(asking, server, server.url(name)).values()) == [RawHttpResponse()] * 2
 
 
 def test_a_server_of_another_authority_is_not_believed(asking: FakeHost, server: Server) -> None:
     stranger = (server.pki / "stranger.crt", *server.tls[1:])
-    assert list(ask(asking, server, server.url(), stranger).values()) == [HttpAnswer()] * 2
+    assert list(ask(asking, server, server.url(), stranger).values()) == [RawHttpResponse()] * 2
 
 
 def test_a_port_where_nobody_listens(asking: FakeHost, server: Server) -> None:
-    assert list(ask(asking, server, "https://127.0.0.1:1").values()) == [HttpAnswer()] * 2
+    assert list(ask(asking, server, "https://127.0.0.1:1").values()) == [RawHttpResponse()] * 2
 
 
-def proof(host: FakeHost, server: Server, revision: int, peer_url: str) -> Shown:
+def proof(host: FakeHost, server: Server, revision: int, peer_url: str) -> RestoreOutput:
     ended = host.look(
         "start/is_restored.sh",
         state=host.state,
@@ -162,7 +164,7 @@ def proof(host: FakeHost, server: Server, revision: int, peer_url: str) -> Shown
         starts=host.steps("start.services"),
         **peer_values(peer_url, server.tls) | client_values(server.url(), server.tls, server.tls),
     )
-    return read_shown(Output(0, ended.stdout.encode()))
+    return read_restore_output(Output(0, ended.stdout.encode()))
 
 
 def test_the_proof_asks_for_the_snapshots_revision_and_the_newest(asking: FakeHost, server: Server) -> None:

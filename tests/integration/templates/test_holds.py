@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.core.cost.live_keys import FIRST_KEY, page_look, read_page
+from orchestrator.core.cost.live_keys import FIRST_KEY, key_page_query, read_key_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import restored_from
-from orchestrator.core.proof.evidence import Census, MemberEvidence, holds_look, read_member
+from orchestrator.core.model.restored import restored_state
+from orchestrator.core.proof.evidence import KeyCensus, MemberEvidence, contents_query, read_member_evidence
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.integration.templates.host import FakeHost
@@ -57,7 +57,7 @@ def view_of(member: Member) -> tuple[HostFacts, EtcdConfig]:
 
 
 def held(host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof | None = None) -> MemberEvidence:
-    look = holds_look(view_of(member)[1], snapshot.revision)
+    look = contents_query(view_of(member)[1], snapshot.revision)
     fact = MasterFacts(
         host="master-1",
         member="etcd0",
@@ -70,7 +70,7 @@ def held(host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof |
         units_sha256="",
     )
     ids = predict_ids({"etcd0": (member.peer_url,)}, fact.token)
-    return read_member(fact, host.look(look.file, **look.values).stdout, restored_from(snapshot), ids, proof)
+    return read_member_evidence(fact, host.look(look.file, **look.values).stdout, restored_state(snapshot), ids, proof)
 
 
 def test_member_reports_content_at_revision_and_now(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
@@ -109,11 +109,11 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
     for name in RENEWED:
         snapshots.put(member, f"/registry/{name}", b"renewed")
     view, etcd = view_of(member)
-    look = page_look(view, FIRST_KEY, 0)
-    census = Census("/registry/", snapshot.revision)
-    for key, revision in read_page(host.look_bytes(look.file, **look.values)).keys:
+    look = key_page_query(view, FIRST_KEY, 0)
+    census = KeyCensus("/registry/", snapshot.revision)
+    for key, revision in read_key_page(host.look_bytes(look.file, **look.values)).keys:
         census.add(key, revision)
-    stale = census.stale("master-1", etcd)
+    stale = census.stale_objects("master-1", etcd)
     assert [(it.kind.value, it.name) for it in stale] == [
         ("node", "dead"),
         ("node", "without-lease"),
@@ -121,4 +121,4 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
     ]
     assert stale[0].command == "kubectl delete node dead"
     assert stale[2].command.endswith(" del /registry/masterleases/10.0.0.9")
-    assert {row.resource: row.now for row in census.resources(())} == {"nodes": 3, "leases": 2, "masterleases": 2}
+    assert {row.resource: row.now for row in census.resource_counts(())} == {"nodes": 3, "leases": 2, "masterleases": 2}

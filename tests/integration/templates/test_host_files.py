@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.archive import read_files
-from orchestrator.core.backups.host_files import Kind
+from orchestrator.adapters.stores.archive import read_host_archive
+from orchestrator.core.backups.host_files import FileKind
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
 
@@ -28,14 +28,14 @@ def kubernetes(host: FakeHost) -> Path:
 def test_files_come_with_mode_and_content(host: FakeHost, kubernetes: Path) -> None:
     single = host.root / "etcd.env"
     single.write_text("A=b")
-    files = read_files(host.look_bytes("backup/files.sh", paths=(kubernetes, single, host.root / "missing")))
+    files = read_host_archive(host.look_bytes("backup/files.sh", paths=(kubernetes, single, host.root / "missing")))
     assert {(it.path, it.kind, it.content, it.target) for it in files} == {
-        (str(kubernetes), Kind.FOLDER, b"", ""),
-        (f"{kubernetes}/pki", Kind.FOLDER, b"", ""),
-        (f"{kubernetes}/pki/ca.key", Kind.FILE, b"key", ""),
-        (f"{kubernetes}/a b$(c)'\\*", Kind.FILE, b"odd", ""),
-        (f"{kubernetes}/link", Kind.LINK, b"", "pki/ca.key"),
-        (str(single), Kind.FILE, b"A=b", ""),
+        (str(kubernetes), FileKind.DIRECTORY, b"", ""),
+        (f"{kubernetes}/pki", FileKind.DIRECTORY, b"", ""),
+        (f"{kubernetes}/pki/ca.key", FileKind.FILE, b"key", ""),
+        (f"{kubernetes}/a b$(c)'\\*", FileKind.FILE, b"odd", ""),
+        (f"{kubernetes}/link", FileKind.LINK, b"", "pki/ca.key"),
+        (str(single), FileKind.FILE, b"A=b", ""),
     }
     assert {it.mode for it in files if it.path.endswith("ca.key")} == {0o600}
     assert {it.uid for it in files} == {os.getuid()}
@@ -54,7 +54,7 @@ def test_data_pipes_and_large_files_are_left_out(host: FakeHost, kubernetes: Pat
         f"left out: {linked} is a link",
         f"left out: {kubernetes}/core is larger than 2 MiB",
     ]
-    names = {Path(it.path).name for it in read_files(ended.stdout.encode())}
+    names = {Path(it.path).name for it in read_host_archive(ended.stdout.encode())}
     assert names == {"kubernetes", "pki", "ca.key", "a b$(c)'\\*", "link"}
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.proof.restored import has_member_files, old_files
+from orchestrator.core.proof.restored import find_old_files, has_member_files
 from tests.integration.templates.host import (
     ABSENT,
     OTHER_RUN,
@@ -60,7 +60,7 @@ def test_list_names_every_file_of_copy(host: FakeHost) -> None:
     for path, stat in files.items():
         device, inode, _, size = found[path]
         assert (int(device), int(inode), int(size)) == (stat.st_dev, stat.st_ino, stat.st_size)
-    assert set(old_files(listed, listed)) == {f"{host.member}/snap/db", f"{host.member}/wal/0.wal"}
+    assert set(find_old_files(listed, listed)) == {f"{host.member}/snap/db", f"{host.member}/wal/0.wal"}
 
 
 def test_sums_match_files(host: FakeHost) -> None:
@@ -206,13 +206,13 @@ def test_old_log_that_is_kept_in_the_logs_own_folder_is_not_in_use(host: FakeHos
     listed = (host.folder / "kept").read_text()
     host.write_member()
     (wal / "0-0.wal").write_text("restored")
-    assert old_files(restored_files(host, wal=wal), listed) == ()
+    assert find_old_files(restored_files(host, wal=wal), listed) == ()
     (wal / ".kept/0-0.wal").rename(wal / "0-0.wal")
-    assert old_files(restored_files(host, wal=wal), listed) == ("wal/0-0.wal",)
+    assert find_old_files(restored_files(host, wal=wal), listed) == ("wal/0-0.wal",)
 
 
 def test_log_with_the_inode_of_the_old_database_is_on_another_disk() -> None:
-    assert old_files("2 12 0 64 wal/0-0.wal", "1 12 0 99 /kept/snap/db") == ()
+    assert find_old_files("2 12 0 64 wal/0-0.wal", "1 12 0 99 /kept/snap/db") == ()
 
 
 def test_new_files_are_no_old_ones_without_birth_times(host: FakeHost) -> None:
@@ -222,10 +222,10 @@ def test_new_files_are_no_old_ones_without_birth_times(host: FakeHost) -> None:
     host.hold()
     assert keep(host).returncode == 0
     listed = (host.folder / "kept").read_text()
-    assert old_files(listed, listed), "a member that ignores the restore"
+    assert find_old_files(listed, listed), "a member that ignores the restore"
     for _ in range(5):
         assert has_member_files(files := restored_files(host))
-        assert old_files(files, listed) == ()
+        assert find_old_files(files, listed) == ()
 
 
 def test_space_of_deleted_copy_is_freed_after_proof(host: FakeHost) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from orchestrator.core.hosts.parse_member import parse_live
-from orchestrator.core.plans.master import masters_of
+from orchestrator.core.hosts.parse_member import parse_live_member
+from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost, volume_values
@@ -21,11 +21,11 @@ def test_a_live_member_tells_the_uid_of_kube_system(host: FakeHost, tmp_path: Pa
     with snapshots.running(member, tmp_path / "data"):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
         where = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
-        before = parse_live(host.facts("observe/volume.sh", **where))
+        before = parse_live_member(host.facts("observe/volume.sh", **where))
         namespace = object_bytes("v1", "Namespace", "", "kube-system", UID)
         snapshots.put(member, "/registry/namespaces/kube-system", namespace)
-        after = parse_live(host.facts("observe/volume.sh", **where))
-        elsewhere = parse_live(host.facts("observe/volume.sh", **where | {"prefix": "/kubernetes.io"}))
+        after = parse_live_member(host.facts("observe/volume.sh", **where))
+        elsewhere = parse_live_member(host.facts("observe/volume.sh", **where | {"prefix": "/kubernetes.io"}))
     assert before and after and elsewhere
     assert (before.kube_system_uid, after.kube_system_uid, elsewhere.kube_system_uid) == (None, UID, None)
 
@@ -39,7 +39,7 @@ def test_the_look_costs_a_member_no_hash_and_sees_which_data_it_runs_on(host: Fa
             host.facts("observe/volume.sh", **volume_values(it, it / "member", member.peer_url, member.client_url))
             for it in (tmp_path / "data", tmp_path / "stale")
         )
-    live = parse_live(used)
+    live = parse_live_member(used)
     assert live and (live.revision, "peer_hashkv" in used) == (2, False)
     assert ("database_unused" in used, "database_unused" in stale) == (False, True)
 
@@ -68,13 +68,13 @@ def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> N
             snapshots.call(member, f"auth/{method}", {"name": "root", "password": "throw-away"})
         snapshots.call(member, "auth/user/grant", {"user": "root", "role": "root"})
         snapshots.call(member, "auth/enable", {})
-        live = parse_live(
+        live = parse_live_member(
             host.facts(
                 "observe/volume.sh", **volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
             )
         )
-    assert live and live.wants_user and live.has_quorum and live.revision
+    assert live and live.requires_user and live.has_quorum and live.revision
     views = {name: builders.altered(view, live=live) for name, view in builders.masters().items()}
-    masters = masters_of(builders.inventory(), views, builders.RUN)
+    masters = build_masters(builders.inventory(), views, builders.RUN)
     phase = safeguard_phase(masters, KUBLR)
     assert (phase.steps, phase.note) == ((), "no safety snapshot: etcd gives one to its own users alone")

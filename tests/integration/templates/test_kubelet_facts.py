@@ -4,7 +4,7 @@ import base64
 from dataclasses import replace
 
 from orchestrator.core.hosts.kubelet import parse_kubelet
-from orchestrator.core.hosts.needs import read_needs
+from orchestrator.core.hosts.start_requirements import read_start_requirements
 from tools.demo.certificates import CertificateAuthority
 
 
@@ -47,7 +47,9 @@ def test_first_kubeconfig_with_credentials_is_the_login(host):
     (host.root / "good").write_text(f"client-certificate-data: {data}\nclient-key-data: {data}\n")
     paths = [str(host.root / name) for name in ("absent", "no-key", "good", "unasked")]
     ended = host.look("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
-    logins = read_needs(host.facts("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))).logins
+    logins = read_start_requirements(
+        host.facts("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
+    ).logins
     assert [(path, bool(fault)) for path, fault in logins] == [(paths[0], True), (paths[1], True), (paths[2], False)]
     assert "secret" not in ended.stdout + ended.stderr
 

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.hosts.network import port_of
-from orchestrator.core.runs.late import marker_of
+from orchestrator.core.hosts.network import url_port
+from orchestrator.core.runs.late import late_marker
 from tests.integration.templates.host import Ended, FakeHost, client_values
 from tests.support import snapshots
 from tests.support.snapshots import Member
@@ -45,8 +45,8 @@ def leads(member: Member) -> bool:
 
 
 def last(host: FakeHost, member: Member) -> Ended:
-    limits = {"seconds": 15, "late": marker_of(""), "late_seconds": 1}
-    return host.act("down/last.sh", port=port_of(member.peer_url), **limits, **client_values(member.client_url))
+    limits = {"seconds": 15, "late": late_marker(""), "late_seconds": 1}
+    return host.act("down/last.sh", port=url_port(member.peer_url), **limits, **client_values(member.client_url))
 
 
 def count_sleeps(host: FakeHost) -> None:
@@ -94,7 +94,7 @@ def test_a_leader_without_a_quorum_does_not_wait_for_a_frozen_member(host: FakeH
 def test_a_leader_waits_only_briefly_if_a_late_master_keeps_up_its_quorum(host: FakeHost, members: Running) -> None:
     (leader,) = (member for member in members if leads(member))
     count_sleeps(host)
-    host.steps(marker_of("master-3")).mkdir(parents=True)
+    host.steps(late_marker("master-3")).mkdir(parents=True)
     assert last(host, leader).returncode == 0
     assert len(host.calls) <= 5
 

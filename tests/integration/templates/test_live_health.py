@@ -7,7 +7,7 @@ import pytest
 
 from orchestrator.core.checks.diagnosis import diagnose
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.parse_member import parse_live
+from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.etcd.members import parse_hash_kv
 from tests.integration.templates.host import peer_values, volume_values
 from tests.support import builders, snapshots
@@ -22,7 +22,7 @@ def probe(host, member):
         **volume_values(host.root / "data", host.member, member.peer_url, member.client_url),
     )
     assert "peer_hashkv" not in facts, "a member that serves is never hashed to learn its revision"
-    return parse_live(facts)
+    return parse_live_member(facts)
 
 
 @pytest.mark.parametrize("gateway", ["true", "false"])

@@ -8,12 +8,12 @@ import shutil
 import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.parse_member import parse_live
+from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
-from orchestrator.core.model.outcome import Answer, Output
-from orchestrator.core.model.restored import Restored
-from orchestrator.core.proof.judges import read_shown
+from orchestrator.core.model.outcome import Output, ProbeAnswer
+from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.proof.judges import read_restore_output
 from orchestrator.core.proof.restored import judge_member
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
@@ -70,9 +70,9 @@ def furnish(host: FakeHost) -> None:
 
 
 def observed(host: FakeHost) -> HostFacts:
-    look = KUBLR.look_at_host(declared(host))
+    look = KUBLR.host_query(declared(host))
     view = KUBLR.read_host(declared(host), host.facts(look.file, **look.values), 0.0)
-    volume = KUBLR.look_at_volume(declared(host), view)
+    volume = KUBLR.volume_query(declared(host), view)
     assert volume is not None
     return KUBLR.read_volume(view, host.facts(volume.file, **volume.values))
 
@@ -200,7 +200,7 @@ def test_files_are_those_that_kubelet_runs(host: FakeHost) -> None:
     (folder / "huge").write_text("x" * 100_001)
     (host.root / "manifests.kr-run").mkdir()
     (host.root / "manifests.kr-run/with a blank").write_text("moved")
-    look = KUBLR.look_at_host(declared(host))
+    look = KUBLR.host_query(declared(host))
     facts = host.facts(look.file, **look.values)
     found = dict(text.split("\n", 1) for name, text in facts.items() if name.startswith("static_pod_"))
     names = ["etcd.manifest", "kube-apiserver.manifest", "link~"]
@@ -210,7 +210,7 @@ def test_files_are_those_that_kubelet_runs(host: FakeHost) -> None:
 
 
 def test_host_without_manifests_is_not_a_master(host: FakeHost) -> None:
-    look = KUBLR.look_at_host(declared(host))
+    look = KUBLR.host_query(declared(host))
     facts = host.facts(look.file, **look.values)
     assert not [name for name in facts if name.startswith("static_pod_")]
     assert facts["clock_first"] <= facts["clock_last"]
@@ -221,16 +221,19 @@ def test_proof_of_stopped_member_is_no(host: FakeHost) -> None:
     data = host.root / "data"
     (data / "restore.db").touch()
     ended = host.look("start/is_restored.sh", **proof_values(host))
-    shown = read_shown(Output(0, ended.stdout.encode()))
+    shown = read_restore_output(Output(0, ended.stdout.encode()))
     assert sorted(line.split(" ", 4)[4] for line in shown.files.splitlines()) == sorted(
         str(path) for path in host.member.rglob("*") if path.is_file()
     )
     assert shown.armed == "restore.db\n"
-    assert (shown.kept, shown.hashkv_now, shown.cluster_id) == ("", "", "")
-    assert judge_member("master-1", shown, Restored(5, 1, 7)).answer is Answer.NO
+    assert (shown.old_files, shown.hashkv_now, shown.cluster_id) == ("", "", "")
+    assert judge_member("master-1", shown, RestoredState(5, 1, 7)).answer is ProbeAnswer.NO
     (host.folder / "kept").write_text("none\n")
     assert (
-        read_shown(Output(0, host.look("start/is_restored.sh", **proof_values(host)).stdout.encode())).kept == "none\n"
+        read_restore_output(
+            Output(0, host.look("start/is_restored.sh", **proof_values(host)).stdout.encode())
+        ).old_files
+        == "none\n"
     )
 
 
@@ -251,7 +254,7 @@ def test_a_silent_member_is_asked_once_on_each_port(host: FakeHost) -> None:
     host.program("curl", "exit 28")
     where = volume_values(host.member.parent, host.member, "https://127.0.0.1:2380", "https://127.0.0.1:2379")
     facts = host.facts("observe/volume.sh", **where)
-    assert parse_live(facts) is None
+    assert parse_live_member(facts) is None
     assert [call.rpartition(" ")[2] for call in host.calls if call.startswith("curl")] == [
         "https://127.0.0.1:2380/version",
         "https://127.0.0.1:2379/version",

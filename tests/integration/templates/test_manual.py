@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.core.hosts.etcd_tools import ToolPlace, parse_tools
-from orchestrator.etcd.details import bumped
+from orchestrator.core.hosts.etcd_tools import ToolLocation, parse_tools
+from orchestrator.etcd.details import predict_bump
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.members import parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -61,7 +61,7 @@ def test_bumped_restores_answer_the_predicted_hash_each_time(
     tool = snapshots.tools_of("3.5.16")
     again = tmp_path / "again.db"
     for path, amount in ((snapshot, 10**9), (snapshot, 2 * 10**9), (again, 10**9)):
-        predicted = bumped(open_snapshot(path).keys, amount)
+        predicted = predict_bump(open_snapshot(path).keys, amount)
         for folder in (host.member, host.state / RUN / "staged"):
             remove(folder)
         way = Way(host, path)
@@ -278,7 +278,7 @@ def test_the_tool_is_found_beside_the_etcd_that_runs_and_copied(host: FakeHost, 
         facts = host.facts("observe/volume.sh", **where)
         assert int(facts["database_bytes"]) == (host.member / "snap/db").stat().st_size
     tools = parse_tools(facts["tools"])
-    assert [(tool.place, tool.version) for tool in tools] == [(ToolPlace.HOST, "3.5.1")] * 2
+    assert [(tool.place, tool.version) for tool in tools] == [(ToolLocation.HOST, "3.5.1")] * 2
     assert [Path(tool.path).name for tool in tools] == ["etcdutl", "etcdctl"]
     assert facts["owner"].split()[:2] == [f"{os.getuid()}:{os.getgid()}", "700"]
     path = tools[0].path

@@ -6,11 +6,16 @@ import base64
 import subprocess
 from pathlib import Path
 
-from orchestrator.core.checks.needs import needs
-from orchestrator.core.checks.trust import expiry
+from orchestrator.core.checks.start_requirements import check_start_requirements
+from orchestrator.core.checks.trust import check_certificate_expiry
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.needs import KUBELET, full_name, needs_of, read_needs
-from orchestrator.core.hosts.static_pods import Part, StaticPod
+from orchestrator.core.hosts.start_requirements import (
+    KUBELET_KUBECONFIG,
+    format_requirements,
+    qualified_image_name,
+    read_start_requirements,
+)
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Severity
 from tests.integration.templates.host import FakeHost
@@ -40,7 +45,7 @@ def test_certificates_of_files_and_kubeconfigs(host: FakeHost) -> None:
     (host.root / "cut.crt").write_text("-----BEGIN CERTIFICATE-----\n")
     lines = [f"certificate {host.root}/{name}" for name in ("fine.crt", "soon.crt", "cut.crt", "absent.crt")]
     lines += [f"kubeconfig {host.root}/{name}" for name in ("inside.conf", "named.conf")]
-    found = read_needs(host.facts("observe/needs.sh", needs="\n".join(lines)))
+    found = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
     states = {Path(it.path).name: it.state for it in found.certificates}
     assert states == {"fine.crt": "", "soon.crt": "soon", "cut.crt": "unread", "inside.conf": "soon", "named.conf": ""}
     assert all(it.ends.endswith("GMT") for it in found.certificates if it.state != "unread")
@@ -50,24 +55,26 @@ def test_servers_of_kubeconfigs(host: FakeHost) -> None:
     with_runtime(host)
     path = host.root / "scheduler.conf"
     path.write_text("clusters:\n- cluster:\n    server: https://10.0.0.1:6443\nusers:\n- user:\n    token: secret\n")
-    found = read_needs(host.facts("observe/needs.sh", needs=f"kubeconfig {path}\nkubeconfig {host.root}/absent"))
+    found = read_start_requirements(
+        host.facts("observe/needs.sh", needs=f"kubeconfig {path}\nkubeconfig {host.root}/absent")
+    )
     assert found.servers == ((str(path), "https://10.0.0.1:6443"),)
 
 
 def test_files_and_images(host: FakeHost) -> None:
     with_runtime(host, "registry.k8s.io/etcd:3.5.1", "docker.io/library/own:1")
     images = ("registry.k8s.io/etcd:3.5.1", "own:1", "registry.k8s.io/gone:1")
-    lines = [f"image {image} {full_name(image)}" for image in images]
+    lines = [f"image {image} {qualified_image_name(image)}" for image in images]
     lines += [f"file {host.root}/state", f"file {host.root}/gone.yaml"]
-    found = read_needs(host.facts("observe/needs.sh", needs="\n".join(lines)))
+    found = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
     assert (found.missing_files, found.missing_images) == ((f"{host.root}/gone.yaml",), ("registry.k8s.io/gone:1",))
     host.program("ctr", "exit 1")  # it cannot say
-    assert read_needs(host.facts("observe/needs.sh", needs="\n".join(lines))).missing_images == ()
+    assert read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines))).missing_images == ()
 
 
 def test_hung_runtime_is_not_asked_for_images(host: FakeHost) -> None:
     with_runtime(host)
-    found = read_needs(host.facts("observe/needs.sh", needs="image own:1 own:1", hung="docker containerd"))
+    found = read_start_requirements(host.facts("observe/needs.sh", needs="image own:1 own:1", hung="docker containerd"))
     assert (found.missing_images, [call for call in host.calls if call.startswith("ctr")]) == ((), [])
 
 
@@ -77,15 +84,18 @@ def test_image_is_not_missing_if_only_the_other_runtime_answers(host: FakeHost) 
     host.program("systemctl", "echo active && echo active && echo inactive")
     host.program("docker", "exit 124")  # as if it had taken too long
     for hung in ("", "docker"):
-        assert read_needs(host.facts("observe/needs.sh", needs="image own:1 own:1", hung=hung)).missing_images == ()
+        assert (
+            read_start_requirements(host.facts("observe/needs.sh", needs="image own:1 own:1", hung=hung)).missing_images
+            == ()
+        )
 
 
 def test_each_is_named_with_who_needs_it() -> None:
     flags = (("tls-cert-file", "/pki/a.crt"), ("kubeconfig", "/etc/c.conf"), ("etcd-certfile", "/pki/old.crt"))
-    pod = StaticPod("/m/a", Part.API_SERVER, images=("api:1",), flags=flags, files=("/etc/enc.yaml",))
-    lines = needs_of([pod, StaticPod("/m/b", None, images=("other:1",))]).splitlines()
+    pod = StaticPod("/m/a", ControlPlaneComponent.API_SERVER, images=("api:1",), flags=flags, files=("/etc/enc.yaml",))
+    lines = format_requirements([pod, StaticPod("/m/b", None, images=("other:1",))]).splitlines()
     assert lines == [
-        f"kubeconfig {KUBELET}",
+        f"kubeconfig {KUBELET_KUBECONFIG}",
         "file /etc/enc.yaml",
         "image api:1 docker.io/library/api:1",
         "certificate /pki/a.crt",
@@ -98,20 +108,20 @@ def test_each_is_named_with_who_needs_it() -> None:
         "/pki/old.crt\texpired\tJan 1 00:00:00 2025 GMT\t"
     )
     facts = {"missing_needs": "file /etc/enc.yaml\nimage api:1", "needed_certificates": shown}
-    view = HostFacts("m1", pods=(pod,), needs=read_needs(facts))
-    found = list(needs(Host(name="m1", role=Role.MASTER, address="10.0.0.1", node="m1"), view))
+    view = HostFacts("m1", pods=(pod,), needs=read_start_requirements(facts))
+    found = list(check_start_requirements(Host(name="m1", role=Role.MASTER, address="10.0.0.1", node="m1"), view))
     assert [(it.name, it.severity) for it in found] == [
         ("missing-file", Severity.BLOCK),
         ("missing-image", Severity.BLOCK),
         ("certificate-unread", Severity.BLOCK),
     ]
     assert all("kube-apiserver" in it.what and it.remedy for it in found)
-    expired, soon = expiry({"m1": view})
+    expired, soon = check_certificate_expiry({"m1": view})
     assert ("/pki/old.crt (Jan 1 00:00:00 2025 GMT)" in expired.what, soon.severity) == (True, Severity.WARN)
 
 
 def test_names_under_which_containerd_has_an_image() -> None:
-    assert full_name("etcd") == "docker.io/library/etcd:latest"
-    assert full_name("calico/node:v3") == "docker.io/calico/node:v3"
-    assert full_name("localhost:5000/a") == "localhost:5000/a:latest"
-    assert full_name("registry.k8s.io/etcd:3.5@sha256:01") == "registry.k8s.io/etcd@sha256:01"
+    assert qualified_image_name("etcd") == "docker.io/library/etcd:latest"
+    assert qualified_image_name("calico/node:v3") == "docker.io/calico/node:v3"
+    assert qualified_image_name("localhost:5000/a") == "localhost:5000/a:latest"
+    assert qualified_image_name("registry.k8s.io/etcd:3.5@sha256:01") == "registry.k8s.io/etcd@sha256:01"

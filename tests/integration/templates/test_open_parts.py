@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.checks.hosts import host_is_usable
+from orchestrator.core.checks.hosts import check_host_usable
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost
@@ -68,9 +68,9 @@ def test_path_that_leads_nowhere_is_not_trusted(host: FakeHost) -> None:
 
 def test_state_folder_below_an_open_one_blocks_until_the_remedy_has_run(host: FakeHost) -> None:
     state = folder(folder(host.root / "open one", 0o777) / "state", 0o700)
-    (found,) = (it for it in host_is_usable(MASTER, observed(host, state)) if it.name == "state-folder")
+    (found,) = (it for it in check_host_usable(MASTER, observed(host, state)) if it.name == "state-folder")
     follow(found.remedy)
-    assert not observed(host, state).machine.open_to_state
+    assert not observed(host, state).machine.unsafe_state_paths
 
 
 def test_agent_that_others_can_change_never_runs(host: FakeHost) -> None:
@@ -87,7 +87,7 @@ def test_agent_that_others_can_change_never_runs(host: FakeHost) -> None:
     ):
         assert ended.returncode == 1
         assert f"others than root can change {agent}" in ended.stdout + ended.stderr
-    (found,) = observed(host, host.state).unfit
+    (found,) = observed(host, host.state).unmet_prerequisites
     assert (found.name, host.calls) == ("agent-program", [])
     follow(found.remedy)
-    assert (observed(host, host.state).unfit, host.calls) == ((), ["kublr validate"])
+    assert (observed(host, host.state).unmet_prerequisites, host.calls) == ((), ["kublr validate"])

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.checks.etcd import can_be_proven
+from orchestrator.core.checks.etcd import check_proof_possible
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import read_volume
 from tests.e2e.lab.commands import wait
@@ -64,10 +64,10 @@ def test_a_certificate_need_not_be_valid_for_loopback(host: FakeHost, tmp_path: 
 
 def test_a_member_that_refuses_blocks_and_one_that_is_down_does_not(host: FakeHost, tmp_path: Path) -> None:
     with member_with(tmp_path, ["10.9.9.9"]) as values:
-        (finding,) = can_be_proven(inventory().masters[0], seen(host, values))
+        (finding,) = check_proof_possible(inventory().masters[0], seen(host, values))
     assert finding.name == "member-refuses"
     assert f"{values['peer_url']}: curl: (60)" in finding.what
-    assert not list(can_be_proven(inventory().masters[0], seen(host, values)))
+    assert not list(check_proof_possible(inventory().masters[0], seen(host, values)))
 
 
 @pytest.mark.parametrize("questions", [1, 2, 3, 4])
@@ -83,4 +83,4 @@ def test_a_member_that_dies_while_it_is_asked_does_not_refuse(host: FakeHost, tm
             listening.close()
 
     threading.Thread(target=hang_up, args=(socket.create_server(("", port)),), daemon=True).start()
-    assert not list(can_be_proven(inventory().masters[0], seen(host, values)))
+    assert not list(check_proof_possible(inventory().masters[0], seen(host, values)))

@@ -185,7 +185,7 @@ def test_process_that_ignores_signals_is_killed(here: FakeHost, start: Start) ->
 def test_without_kubelet_the_first_signal_is_ours(here: FakeHost, start: Start, kubelet: str) -> None:
     here.program("systemctl", f"[ {kubelet} = active ]")
     process = start("kube-apiserver")
-    ended = end(here, ender="kubelet.service")
+    ended = end(here, pod_supervisor_unit="kubelet.service")
     assert (ended.returncode, process.wait(20)) == (0, 0)
     why = "did not end within 1 s" if kubelet == "active" else "is not ended by kubelet.service, which is down"
     assert ended.stdout == f"kube-apiserver (pid {process.pid}) {why}: SIGTERM\n"

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.archive import write_files
-from orchestrator.core.backups.host_changes import FileState, compare, parse_state
-from orchestrator.core.backups.host_files import HostFile, Kind
+from orchestrator.adapters.stores.archive import write_host_archive
+from orchestrator.core.backups.host_changes import FileState, compare_with_host, parse_host_paths
+from orchestrator.core.backups.host_files import FileKind, HostFile
 from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, FakeHost, tree
 
 pytestmark = WITHOUT_APPLETS
@@ -23,14 +23,14 @@ class Site:
         self.host, self.place = host, host.root / "etc/kubernetes"
         folder, me = str(self.place), (os.getuid(), os.getgid())
         self.files = (
-            HostFile(folder, Kind.FOLDER, 0o750, *me),
-            HostFile(f"{folder}/a b$(c)'", Kind.FILE, 0o644, *me, content=b"odd"),
-            HostFile(f"{folder}/pki", Kind.FOLDER, 0o700, *me),
-            HostFile(f"{folder}/pki/ca.key", Kind.FILE, 0o600, *me, content=b"key"),
-            HostFile(f"{folder}/pki/current", Kind.LINK, 0o777, *me, target="ca.key"),
+            HostFile(folder, FileKind.DIRECTORY, 0o750, *me),
+            HostFile(f"{folder}/a b$(c)'", FileKind.FILE, 0o644, *me, content=b"odd"),
+            HostFile(f"{folder}/pki", FileKind.DIRECTORY, 0o700, *me),
+            HostFile(f"{folder}/pki/ca.key", FileKind.FILE, 0o600, *me, content=b"key"),
+            HostFile(f"{folder}/pki/current", FileKind.LINK, 0o777, *me, target="ca.key"),
         )
         self.paths = tuple(file.path for file in self.files)
-        (host.folder / "files.tar").write_bytes(write_files(self.files))
+        (host.folder / "files.tar").write_bytes(write_host_archive(self.files))
         self.unpack()
 
     def unpack(self) -> None:
@@ -55,7 +55,7 @@ class Site:
 
     def states(self) -> dict[str, FileState]:
         ended = self.host.look("observe/files.sh", users="root", groups="", paths=self.paths)
-        return compare(self.files, parse_state(ended.stdout))
+        return compare_with_host(self.files, parse_host_paths(ended.stdout))
 
 
 @pytest.fixture
@@ -145,7 +145,7 @@ def test_copies_are_deleted_with_the_parts_of_a_cut_push(site: Site) -> None:
 
 def test_missing_users_are_named(site: Site) -> None:
     ended = site.host.look("observe/files.sh", users="root nobody-here", groups="no-group", paths=())
-    assert parse_state(ended.stdout).lacks == ("user nobody-here", "group no-group")
+    assert parse_host_paths(ended.stdout).missing_owners == ("user nobody-here", "group no-group")
 
 
 def test_others_get_through_folders_that_the_archive_does_not_have(host: FakeHost) -> None:

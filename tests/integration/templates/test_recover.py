@@ -12,12 +12,12 @@ import pytest
 
 from orchestrator.core.hosts.api_calls import (
     MERGE_PATCH,
-    Answers,
+    ApiAccess,
     ApiRequest,
     ApiResponse,
-    Door,
-    ask_script,
-    read_answers,
+    ResponseBatch,
+    api_request_script,
+    read_response_batch,
 )
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.https import https_server
@@ -64,7 +64,7 @@ class Echo(BaseHTTPRequestHandler):
 
 
 @pytest.fixture(scope="module")
-def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
+def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiAccess]:
     pki = tmp_path_factory.mktemp("pki")
     authority = CertificateAuthority.new("ca")
     (pki / "ca.crt").write_bytes(authority.pem)
@@ -76,39 +76,39 @@ def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
         "users:\n- name: admin\n  user:\n    client-certificate: admin.crt\n    client-key: admin.key\n"
     )
     with https_server(Echo, pki / "server.crt", pki / "ca.crt") as port:
-        yield Door(port, ("127.0.0.1",), str(config))
+        yield ApiAccess(port, ("127.0.0.1",), str(config))
 
 
-def ask(host: FakeHost, door: Door, requests: tuple[ApiRequest, ...] = REQUESTS) -> Answers:
-    script = ask_script(door, requests)
+def ask(host: FakeHost, door: ApiAccess, requests: tuple[ApiRequest, ...] = REQUESTS) -> ResponseBatch:
+    script = api_request_script(door, requests)
     ended = host.look(script.file, **{**script.values, "memory": host.state})
     assert ended.returncode == 0, ended.stderr
     assert not list(host.state.glob("orchestrator.*")), "it leaves the client's key behind"
-    return read_answers(ended.stdout, len(requests))
+    return read_response_batch(ended.stdout, len(requests))
 
 
 def told(request: ApiRequest) -> list[Any]:
     return [request.method, request.path, request.media, request.body if request.body is not None else ""]
 
 
-def test_requests_and_answers_pass_unchanged(host: FakeHost, door: Door) -> None:
-    assert ask(host, door) == Answers(
+def test_requests_and_answers_pass_unchanged(host: FakeHost, door: ApiAccess) -> None:
+    assert ask(host, door) == ResponseBatch(
         (*(ApiResponse(201, {"told": told(it)}) for it in REQUESTS[:3]), ApiResponse(404))
     )
-    assert ask(host, door, ()) == Answers(())
+    assert ask(host, door, ()) == ResponseBatch(())
 
 
-def test_no_argument_has_a_secret(host: FakeHost, door: Door) -> None:
+def test_no_argument_has_a_secret(host: FakeHost, door: ApiAccess) -> None:
     """Everybody on a host can read the arguments of its processes."""
     for name in ("curl", "tr"):
         host.program(name, f'exec /usr/bin/{name} "$@"')
-    assert len(ask(host, door).answers) == len(REQUESTS)
+    assert len(ask(host, door).responses) == len(REQUESTS)
     assert sum("--request POST" in call for call in host.calls) == 1
     assert "c2VjcmV0" not in "".join(host.calls)
 
 
-def test_why_it_is_not_asked(host: FakeHost, door: Door, monkeypatch: pytest.MonkeyPatch) -> None:
-    missing = Door(door.port, door.addresses, "/absent/admin.conf")
-    assert ask(host, missing) == Answers(fault="there is no /absent/admin.conf")
+def test_why_it_is_not_asked(host: FakeHost, door: ApiAccess, monkeypatch: pytest.MonkeyPatch) -> None:
+    missing = ApiAccess(door.port, door.addresses, "/absent/admin.conf")
+    assert ask(host, missing) == ResponseBatch(fault="there is no /absent/admin.conf")
     monkeypatch.setattr(Echo, "ready", "")
-    assert ask(host, door) == Answers(fault="its API server does not answer")
+    assert ask(host, door) == ResponseBatch(fault="its API server does not answer")

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.scripts import FUNCTIONS
+from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
 CONTENT = b"".join(b"line %d of a file\n" % number for number in range(50_000))
@@ -46,7 +46,7 @@ def argv(host: FakeHost, function: str, **values: object) -> list[str]:
         "address": "",
     }
     lines = [f"{name}={shlex.quote(str(value))}" for name, value in (known | values).items()]
-    text = "\n".join((*(TEXTS[name] for name in (*FUNCTIONS, "relay.sh")), *lines, function))
+    text = "\n".join((*(TEXTS[name] for name in (*FUNCTION_TEMPLATES, "relay.sh")), *lines, function))
     (host.folder / "attempt").write_text(f"{host.attempt}\n")
     (host.folder / "snapshot.db.part.1").touch()
     return [*host.shell, "-c", text]

@@ -8,7 +8,7 @@ from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.stored_plan import parse_plan
 from orchestrator.core.runs.down import Component, still_down
-from orchestrator.core.runs.markers import parse_acts
+from orchestrator.core.runs.markers import parse_action_records
 from tests.support.releases import RELEASES, written_by
 
 pytestmark = pytest.mark.parametrize("release", RELEASES)
@@ -28,7 +28,7 @@ def test_interrupted_run_is_read(host, root, release):
     plan = parse_plan(written_by(release, "plan.json"))
     facts = host.facts("observe/run.sh", state=root / "var/lib/orchestrator")
     assert parse_claim(facts["claim"], "ended").run == facts["hold"].strip() == plan.run
-    down = still_down(plan, {"master-1": parse_acts(facts["acts"])})
+    down = still_down(plan, {"master-1": parse_action_records(facts["acts"])})
     assert {Component.ETCD, Component.API_SERVER, Component.HOLD} <= set(down["master-1"])
 
 

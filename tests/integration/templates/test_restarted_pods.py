@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.proof.old_pods import Ages, read_ages
+from orchestrator.core.proof.old_pods import ContainerAges, read_ages
 from tests.integration.templates.host import RUN, WITHOUT_APPLETS, FakeHost
 
 BOOT = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
@@ -110,7 +110,7 @@ def test_sandbox_is_left_to_kubelet_but_a_container_named_pause_is_not(pods: Pod
 
 
 def test_ages_are_those_of_the_containers_and_of_the_newest_start(pods: Pods) -> None:
-    assert read_ages(pods.host.look("observe/pods.sh", state=pods.host.state).stdout) == Ages(None, ())
+    assert read_ages(pods.host.look("observe/pods.sh", state=pods.host.state).stdout) == ContainerAges(None, ())
     now = ticks(pods.start(UID.format(1), 1))
     pods.began("start.lift", now - 9000)
     pods.began("api.lift", now - 3000)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
-from orchestrator.etcd.wal import WalError, read_log_end
+from orchestrator.etcd.wal import WalError, read_wal_end
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage
 from tests.support import snapshots
@@ -100,7 +100,7 @@ def test_program_that_others_can_change_does_not_run(host: FakeHost) -> None:
 
 def last_log(host):
     path = max((host.member / "wal").glob("*.wal"))
-    return path, read_log_end(path.name, [path.read_bytes()]).offset
+    return path, read_wal_end(path.name, [path.read_bytes()]).offset
 
 
 @ONE_SHELL

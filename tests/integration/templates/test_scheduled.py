@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.directory import BackupFolder
-from orchestrator.core.backups.catalog import FileFacts, ScheduledFacts
+from orchestrator.adapters.stores.directory import BackupDirectory
+from orchestrator.core.backups.catalog import FileFingerprint, ScheduledBackupMetadata
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, beside, run, script, told
@@ -86,7 +86,7 @@ def test_beside_it_lies_what_a_backup_of_the_laptops_would_have(host: FakeHost, 
         assert run(host, path) == 0
     (name,) = backups(host)
     taken_at = datetime.strptime(name, "prod-1-%Y%m%dt%H%M%Sz.db").strftime("%Y-%m-%dT%H:%M:%SZ")
-    assert beside(host) == ScheduledFacts(
+    assert beside(host) == ScheduledBackupMetadata(
         cluster="prod-1",
         taken_at_utc=taken_at,
         host="master-1",
@@ -96,7 +96,7 @@ def test_beside_it_lies_what_a_backup_of_the_laptops_would_have(host: FakeHost, 
         shared_files={str(it): sha256(it.read_bytes()).hexdigest() for it in (key, config)},
         encryption_keys=("aescbc key2", "aescbc key1", "identity"),
         kube_system_uid=UID,
-        snapshot=FileFacts(size_bytes=snapshot.stat().st_size, sha256=sha256(snapshot.read_bytes()).hexdigest()),
+        snapshot=FileFingerprint(size_bytes=snapshot.stat().st_size, sha256=sha256(snapshot.read_bytes()).hexdigest()),
     )
     assert SECRET not in path.read_text() + (host.root / "backups" / name).with_suffix(".json").read_text()
 
@@ -127,7 +127,7 @@ def test_a_backup_without_facts_is_a_backup(host: FakeHost, snapshot: Path) -> N
 
 def test_a_folder_of_them_that_was_copied_is_one_of_good_backups(host: FakeHost, snapshot: Path) -> None:
     assert run(host, script(host, snapshot)) == 0
-    found = asyncio.run(BackupFolder(host.root / "backups").list_backups("prod-1"))
+    found = asyncio.run(BackupDirectory(host.root / "backups").list_backups("prod-1"))
     assert [it.good for it in found] == [True]
     assert [f"{it.name}.db" for it in found] == backups(host)
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.directory import BackupFolder
-from orchestrator.adapters.stores.packed import decrypt
+from orchestrator.adapters.stores.codec import decrypt
+from orchestrator.adapters.stores.directory import BackupDirectory
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, beside, run, script, told
 from tests.support.age_keys import make_age_key
@@ -62,7 +62,7 @@ def test_its_facts_can_be_read_without_a_key(host: FakeHost, snapshot: Path, key
     path.with_suffix("").unlink()
     assert facts.packed is not None
     assert (facts.snapshot.size_bytes, facts.packed.size_bytes) == (snapshot.stat().st_size, path.stat().st_size)
-    (listed,) = asyncio.run(BackupFolder(path.parent).list_backups("prod-1"))
+    (listed,) = asyncio.run(BackupDirectory(path.parent).list_backups("prod-1"))
     assert (listed.good, listed.file) == (True, path.name)
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.core.backups.schedule_status import read_schedule
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, run, script, told
 from tests.support import builders, snapshots
@@ -24,14 +24,14 @@ WEEK = 7 * 86400
 
 
 def scheduled(
-    host: FakeHost, snapshot: Path, tool: Path = snapshots.ETCDUTL, place: ToolPlace = ToolPlace.HOST
+    host: FakeHost, snapshot: Path, tool: Path = snapshots.ETCDUTL, place: ToolLocation = ToolLocation.HOST
 ) -> Path:
     """Take a backup, and return the script that verifies it with this tool."""
     views = builders.masters()
     view = views["master-1"]
     assert view.member.config is not None
     config = replace(view.member.config, member_path=str(host.root / "etcd/member"))
-    tools = (Tool(place, str(tool), snapshots.INSTALLED_VERSION),)
+    tools = (RestoreTool(place, str(tool), snapshots.INSTALLED_VERSION),)
     views["master-1"] = builders.altered(view, tools=tools, config=config)
     assert run(host, script(host, snapshot, views, verify_s=WEEK)) == 0
     return host.root / "verify.sh"
@@ -142,7 +142,7 @@ def test_without_a_backup_there_is_nothing_to_verify(host: FakeHost, snapshot: P
 
 
 def test_the_tool_of_etcds_container_is_found_by_its_process(host: FakeHost, snapshot: Path) -> None:
-    path = scheduled(host, snapshot, snapshots.ETCDUTL.resolve(), ToolPlace.RUNNING)
+    path = scheduled(host, snapshot, snapshots.ETCDUTL.resolve(), ToolLocation.RUNNING)
     assert run(host, path) == 1
     assert "failed no etcd runs on" in told(host, ".verify.last")
     (member,) = snapshots.members("etcd0")
@@ -195,7 +195,7 @@ def test_status_is_read_from_the_folder_of_the_backups(host: FakeHost, snapshot:
     assert run(host, path) == 0
     scripts = [(host.root / f"{kind}.sh").rename(host.root / f"{kind}-prod-1.sh") for kind in ("backup", "verify")]
     found = read_schedule("master-1", host.look("observe/timer.sh", files=scripts).stdout)
-    assert (found.folder, found.last) == (str(host.root / "backups"), "good")
+    assert (found.directory, found.last) == (str(host.root / "backups"), "good")
     assert found.verification is not None
     assert (found.verification.revision, found.verification.last) == (32, "good")
     assert f"{found.verification.name}.db" in backups(host)

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from orchestrator.core.hosts.encryption import parse_rules
-from orchestrator.distros.static_pods import configurations
+from orchestrator.distros.static_pods import etcd_config_texts
 
 SECRET = "c2VjcmV0IGlzIHNlY3VyZSwgb3IgaXMgaXQ/Cg=="
 ENCRYPTION = {
@@ -46,7 +46,7 @@ def test_configuration_of_an_etcd_pod_is_found_behind_its_mount(host):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
     facts = host.facts("observe/host.sh", state=host.state, hosts="/dev/null", manifests=manifests, units=())
-    assert configurations(facts) == {f"{mounted}/sub/etcd.yml": "listen-client-urls: http://a:1\n"}
+    assert etcd_config_texts(facts) == {f"{mounted}/sub/etcd.yml": "listen-client-urls: http://a:1\n"}
 
 
 @pytest.mark.parametrize(

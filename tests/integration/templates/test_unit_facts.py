@@ -26,7 +26,7 @@ esac""",
     )
     paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
     declared = Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
-    look = KUBEADM.look_at_host(declared)
+    look = KUBEADM.host_query(declared)
     view = KUBEADM.read_host(declared, host.facts(look.file, **look.values), 0.0)
     assert view.faults == ()
     etcd = view.member.config

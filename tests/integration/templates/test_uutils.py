@@ -10,10 +10,10 @@ import subprocess
 
 import pytest
 
-from orchestrator.adapters.ssh.command_text import run_text
+from orchestrator.adapters.ssh.command_text import action_script
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.scripts import FUNCTIONS
+from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from tests.integration.templates.host import FakeHost, client_values
 
 STRICT_BASE64 = f"""
@@ -41,6 +41,10 @@ def test_snapshot_is_decoded_by_a_base64_that_rejects_inner_padding(host: FakeHo
 def test_gnu_sync_flushes_single_files(host: FakeHost, kind: str) -> None:
     host.program("gnusync", "")
     templates = read_templates()
-    text = run_text(Command(("x.sh",), ":")) if kind == "step" else "\n".join(templates[name] for name in FUNCTIONS)
+    text = (
+        action_script(Command(("x.sh",), ":"))
+        if kind == "step"
+        else "\n".join(templates[name] for name in FUNCTION_TEMPLATES)
+    )
     subprocess.run([*host.shell, "-c", f"PATH={host.programs}:$PATH\n{text}\nsync file"], check=True)
     assert host.calls == ["gnusync file"]

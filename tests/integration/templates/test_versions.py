@@ -10,12 +10,12 @@ import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.hosts.host_facts import LiveMember
-from orchestrator.core.hosts.parse_member import parse_live
-from orchestrator.core.model.outcome import Answer, Output, ProbeVerdict
-from orchestrator.core.model.restored import Restored, restored_from
-from orchestrator.core.proof.judges import read_shown
-from orchestrator.core.proof.restored import judge_together
-from orchestrator.etcd.details import bumped
+from orchestrator.core.hosts.parse_member import parse_live_member
+from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
+from orchestrator.core.model.restored import RestoredState, restored_state
+from orchestrator.core.proof.judges import read_restore_output
+from orchestrator.core.proof.restored import judge_cluster
+from orchestrator.etcd.details import predict_bump
 from tests.integration.templates.host import RUN, FakeHost, client_values, peer_values, volume_values
 from tests.support import builders, snapshots
 from tests.support.snapshots import Member
@@ -25,7 +25,7 @@ EVERY_VERSION = pytest.mark.parametrize("version", snapshots.VERSIONS)
 BUMPING_TOOL = "3.6.16"
 
 
-def judged(host: FakeHost, member: Member, expected: Restored) -> ProbeVerdict:
+def judged(host: FakeHost, member: Member, expected: RestoredState) -> ProbeVerdict:
     """What the proof says about that member, restored on a host without old data."""
     (host.folder / "kept").write_text("none\n")
     asked = peer_values(member.peer_url) | client_values(member.client_url)
@@ -33,7 +33,7 @@ def judged(host: FakeHost, member: Member, expected: Restored) -> ProbeVerdict:
     ended = host.look(
         "start/is_restored.sh", **asked, **where, revision=expected.revision, starts=host.steps("start.services")
     )
-    return judge_together({"master-1": read_shown(Output(0, ended.stdout.encode()))}, expected)
+    return judge_cluster({"master-1": read_restore_output(Output(0, ended.stdout.encode()))}, expected)
 
 
 @EVERY_VERSION
@@ -46,11 +46,11 @@ def test_restored_member_is_proven(host: FakeHost, snapshot: Path, version: str,
     snapshots.restore(
         snapshot, member, host.root / "data", "token", flags=flags, tools=snapshots.tools_of(BUMPING_TOOL)
     )
-    expected = restored_from(found.facts, bumped(found.keys, amount) if amount else None)
+    expected = restored_state(found.facts, predict_bump(found.keys, amount) if amount else None)
     with snapshots.running(member, host.root / "data", tools=snapshots.tools_of(version)):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
         verdict = judged(host, member, expected)
-    assert verdict.answer is Answer.YES, verdict.reasons
+    assert verdict.answer is ProbeAnswer.YES, verdict.reasons
 
 
 @EVERY_VERSION
@@ -59,8 +59,8 @@ def test_member_that_ignored_the_restore_is_wrong(host: FakeHost, version: str) 
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, host.root / "data", tools=snapshots.tools_of(version)):
         snapshots.put(member, "/registry/old", b"data")
-        verdict = judged(host, member, Restored(revision=1000, compacted_revision=-1, hash_kv=7))
-    assert verdict.answer is Answer.WRONG
+        verdict = judged(host, member, RestoredState(revision=1000, compacted_revision=-1, hash_kv=7))
+    assert verdict.answer is ProbeAnswer.WRONG
     assert "revision 2, the snapshot at 1000" in verdict.reasons["master-1"]
 
 
@@ -78,8 +78,8 @@ def test_alarm_of_the_snapshot_hides_no_quorum_and_is_cleared(host: FakeHost, tm
     snapshots.restore(path, member, host.root / "data", "token", tools=tools)
     with snapshots.running(member, host.root / "data", tools=tools):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
-        verdict = judged(host, member, restored_from(facts))
-        assert verdict.answer is Answer.YES, verdict.reasons
+        verdict = judged(host, member, restored_state(facts))
+        assert verdict.answer is ProbeAnswer.YES, verdict.reasons
         with pytest.raises(RuntimeError, match="space exceeded"):
             snapshots.put(member, "/registry/b", b"1")
         for _ in ("at first", "again"):
@@ -96,7 +96,7 @@ def test_alarm_hides_no_quorum_before_3_4_16(host: FakeHost, tmp_path: Path) -> 
         snapshots.call(member, "maintenance/alarm", {"action": "ACTIVATE", "memberID": "1", "alarm": "NOSPACE"})
         assert "false" in snapshots.request(member.client_port, "GET", "/health").body
         where = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
-        live = parse_live(host.facts("observe/volume.sh", **where))
+        live = parse_live_member(host.facts("observe/volume.sh", **where))
     assert live and live.has_quorum
 
 
@@ -129,4 +129,4 @@ def test_learner_is_no_voter(host: FakeHost, tmp_path: Path, version: str) -> No
 
 def observed(host: FakeHost, member: Member) -> LiveMember | None:
     where = volume_values(host.root / "data", host.member, member.peer_url, member.client_url)
-    return parse_live(host.facts("observe/volume.sh", **where))
+    return parse_live_member(host.facts("observe/volume.sh", **where))

@@ -47,14 +47,29 @@ def rounds(variant: str, link: Link, took_s: float, sent_bytes: float = COPY) ->
 
 FULL = Results(
     [
-        *rounds(OURS, SLOW, 33.6, 1.02 * COPY), *rounds(SCP, SLOW, 500, 3e9), *rounds(NO_FAN_OUT, SLOW, 490, 3e9),
-        *rounds(OURS, FAST, 9), *rounds(OURS, FAST, 11), *rounds(SCP, FAST, 20), *rounds(PYINFRA, FAST, 60),
-        Round(DEDICATED_CPU, UNSHAPED, 3, 12, COPY, child=ChildUsage(TransferMetrics(12, lag_s=0.012, cpu_s=5), 40_000_000)),
-        *rounds(OURS, UNSHAPED, 12), *rounds(SCP, UNSHAPED, 10), *rounds(ANSIBLE, UNSHAPED, 60), *rounds(NO_FAN_OUT, UNSHAPED, 5),
+        *rounds(OURS, SLOW, 33.6, 1.02 * COPY),
+        *rounds(SCP, SLOW, 500, 3e9),
+        *rounds(NO_FAN_OUT, SLOW, 490, 3e9),
+        *rounds(OURS, FAST, 9),
+        *rounds(OURS, FAST, 11),
+        *rounds(SCP, FAST, 20),
+        *rounds(PYINFRA, FAST, 60),
+        Round(
+            DEDICATED_CPU,
+            UNSHAPED,
+            3,
+            12,
+            COPY,
+            child=ChildUsage(TransferMetrics(12, lag_s=0.012, cpu_s=5), 40_000_000),
+        ),
+        *rounds(OURS, UNSHAPED, 12),
+        *rounds(SCP, UNSHAPED, 10),
+        *rounds(ANSIBLE, UNSHAPED, 60),
+        *rounds(NO_FAN_OUT, UNSHAPED, 5),
     ],
     COPY,
     Round(OURS, SLOW, 3, 40, 1.05 * COPY),
-)  # fmt: skip
+)
 
 
 def test_slow_rounds_use_slice_or_are_left_out() -> None:
@@ -62,9 +77,11 @@ def test_slow_rounds_use_slice_or_are_left_out() -> None:
     bench = Bench(Lab(), sample, sample, time.monotonic() + 100)
     assert bench.scale_of(PYINFRA, FAST, 3) == 1  # no time is known yet
     bench.durations_s[PYINFRA, FAST, 3] = 90.0
-    assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, UNSHAPED, 3), bench.scale_of(PYINFRA, UNSHAPED, 5)) == (
-        1, 1, SCALE
-    )  # fmt: skip
+    assert (
+        bench.scale_of(PYINFRA, FAST, 3),
+        bench.scale_of(PYINFRA, UNSHAPED, 3),
+        bench.scale_of(PYINFRA, UNSHAPED, 5),
+    ) == (1, 1, SCALE)
     bench.deadline_s -= 50
     assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, UNSHAPED, 3)) == (0, SCALE)
     assert (bench.scale_of(OURS, SLOW, 3), bench.scale_of(SCP, SLOW, 3)) == (1, SCALE)

@@ -53,7 +53,7 @@ def known(*, made: Plan, changed: dict[str, str] | None) -> LoadedRun:
         inventory=inventory().leave_out(["master-2"]),
         distro=KUBLR,
         scripts=scripts(),
-        opened=connections(opened),
+        connections=connections(opened),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )

@@ -8,7 +8,7 @@ from pathlib import Path
 import asyncssh  # noqa: F401  # its import runs ldconfig, and no unit test may start a process
 import pytest
 
-from orchestrator.cli.main import expanded, main
+from orchestrator.cli.main import expand_tildes, main
 
 INVENTORY = """\
 format: 1
@@ -75,4 +75,4 @@ def test_only_close_and_harmless_suggestions_are_shown(
 
 
 def test_home_after_an_equals_sign() -> None:
-    assert expanded(["plan", "--snapshot=~/a.db", "a=~/b"]) == ["plan", f"--snapshot={Path.home()}/a.db", "a=~/b"]
+    assert expand_tildes(["plan", "--snapshot=~/a.db", "a=~/b"]) == ["plan", f"--snapshot={Path.home()}/a.db", "a=~/b"]

@@ -13,11 +13,11 @@ from pydantic import BaseModel
 
 from orchestrator import cli
 from orchestrator.app.schemas import schemas
-from orchestrator.core.backups.catalog import BackupMetadata, kept
-from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.catalog import BackupMetadata, describe_stored_backup
+from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
-from orchestrator.core.backups.salvage import Candidate
+from orchestrator.core.backups.salvage import SalvageCandidate
 from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
@@ -26,12 +26,12 @@ from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.objects.recovery import Item, Outcome, Recovery, RecoveryAction
-from orchestrator.core.proof.served import Served
+from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
-from orchestrator.core.report.found import found_json
+from orchestrator.core.report.init_result import init_json
 from orchestrator.core.report.json_output import (
     backup_json,
     backup_list_json,
@@ -46,20 +46,20 @@ from orchestrator.core.report.json_output import (
     status_json,
 )
 from orchestrator.core.report.objects import changes_json, counts_json, objects_json
-from orchestrator.core.report.outlook import Outlook
 from orchestrator.core.report.recovery import recovery_json
 from orchestrator.core.report.rehearsal import rehearsal_json
+from orchestrator.core.report.run_status import StatusSummary
 from orchestrator.core.report.runs import runs_json
 from orchestrator.core.runs.past import PastRun, RunHistory
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import HashKv
 from orchestrator.etcd.verify import Trailer, Verification
-from orchestrator.etcd.wal import LogEnd
+from orchestrator.etcd.wal import WalEnd
 from orchestrator.frozen import canonical_json
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.registry import ObjectKey
-from orchestrator.kubernetes.store import Stored
+from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
 from tests.support.json_schemas import assert_matches_schema
 from tests.unit.core.plans.sample_plan import golden_plan
@@ -107,7 +107,7 @@ FACTS = BackupMetadata(
 PLAN = builders.plan()
 DRAFT = Draft("prod-1", "kublr", Login("ops", "10.0.0.11", None), "", (DraftHost("master-1", "10.0.0.11"),))
 CHANGES = (ResourceCost(resource="pods", namespace="shop", created=Changes(total=1, names=("shop/cart",))),)
-RECOVERY = Recovery((Item(ObjectKey("pods", "shop", "cart"), RecoveryAction.CREATE),), {})
+RECOVERY = RecoveryPlan((RecoveryItem(ObjectKey("pods", "shop", "cart"), RecoveryAction.CREATE),), {})
 RECORDS = {"master-1": (ActionRecord("claim.take", 1, ActionState.ENDED, 0),)}
 CLAIM = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, builders.MADE_AT_UTC, 75)
 API = ApiRehearsal(version="v1.34.3", ready_s=4.0, resources=58, objects=128, faults=(), unread=())
@@ -130,31 +130,33 @@ def inspection() -> Inspection:
 
 
 SAMPLES: dict[str, BaseModel] = {
-    "backup": backup_json("a.db", FACTS, ("b",), {}, SameContent(5, ("master-1",), {"master-2": "HashKV 1"}, ())),
+    "backup": backup_json("a.db", FACTS, ("b",), {}, ConsistencyResult(5, ("master-1",), {"master-2": "HashKV 1"}, ())),
     "backup-facts": FACTS,
-    "backup-list": backup_list_json("/backups", (kept("prod-1-20261122t031007z.db", 5, b""),)),
+    "backup-list": backup_list_json("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)),
     "backup-status": backup_status_json((STATUS,), {"master-2": "timeout"}),
     "check": check_json((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)),
     "error": error_json(RefusedError("a check blocks"), "orchestrator check"),
     "fleet": FleetDocument(action="verify", clusters=(ClusterResult(cluster="a", inventory="a.yml", what="x"),)),
-    "init": found_json("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)),
+    "init": init_json("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)),
     "plan": plan_json(PLAN, CHANGES),
     "put-back": put_back_json({"master-1": {"/etc/kubernetes/admin.conf": FileState.MISSING}}, ("master-2",)),
-    "recovery": recovery_json("a.db", "prod-1", RECOVERY, Outcome({})),
+    "recovery": recovery_json("a.db", "prod-1", RECOVERY, RecoveryOutcome({})),
     "rehearsal": rehearsal_json("a.db", Rehearsal(FACTS.snapshot, ANSWER, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
-    "result": result_json(PLAN, Result(proof=Proof("1", 48213, 7)), 251.0, evidence(), Served()),
-    "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, can=("rollback",)),), {"r0": "why"}), ("master-2",)),
+    "result": result_json(PLAN, RunResult(proof=Proof("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()),
+    "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, commands=("rollback",)),), {"r0": "why"}), ("master-2",)),
     "salvage": salvage_json(
-        "a.db", FACTS, (Candidate("master-1", "0.wal", LogEnd(term=2, index=7)),), {}, {"master-2": "timed out"}
+        "a.db", FACTS, (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),), {}, {"master-2": "timed out"}
     ),
     "saved-plan": PLAN,
     "schedule": schedule_json(("master-1: + a line",)),
     "snapshot": inspection(),
     "snapshot-diff": changes_json(CHANGES),
-    "snapshot-objects": objects_json((Stored(ObjectKey("pods", "shop", "cart"), b"", 7),)),
+    "snapshot-objects": objects_json((StoredObject(ObjectKey("pods", "shop", "cart"), b"", 7),)),
     "snapshot-resources": counts_json({("pods", "shop"): 1}),
-    "status": status_json(PLAN, RECORDS, {"master-1": CLAIM}, Outlook("STOPPED"), ({"kind": "torn", "line": 31},)),
+    "status": status_json(
+        PLAN, RECORDS, {"master-1": CLAIM}, StatusSummary("STOPPED"), ({"kind": "torn", "line": 31},)
+    ),
     "verification": verification_json(VERDICT),
 }
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from orchestrator.cli.undo import COMMANDS
+from orchestrator.cli.undo import HELP_BY_COMMAND
 from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 from tests.unit.cli.typed import commands
 
@@ -27,10 +27,10 @@ PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "
 VARIABLE = {
     "following": ("abort", "resume", "rollback"),
     "command": ("abort", "finish", "resume", "rollback"),
-    "kind": tuple(COMMANDS),
+    "kind": tuple(HELP_BY_COMMAND),
     "'abort' if plan.kind == 'put-back' else 'unlock'": ("abort", "unlock"),
     "found.kind": ("rollback",),
-    "undoing.kind": tuple(COMMANDS),
+    "undoing.kind": tuple(HELP_BY_COMMAND),
 }
 """What a command's name can be, where it is no literal."""
 SPREAD = {
@@ -135,9 +135,9 @@ def test_a_next_step_runs_as_printed(found: Found) -> None:
         for command in OF.get(
             "".join(found.words[:1]), ("restore -i prod.yml --snapshot backup.db", "apply restore.plan")
         ):
-            typed(step(found).line("prod.yml", command.split()))
+            typed(step(found).to_shell("prod.yml", command.split()))
         return
-    line = step(found).line("prod.yml")
+    line = step(found).to_shell("prod.yml")
     if found.maker == "suggest_command" or found.words[0] == "orchestrator":
         typed(line)
     else:
@@ -173,15 +173,16 @@ def test_prose_is_not_typed(line: str) -> None:
 
 
 def test_values_are_quoted() -> None:
-    assert suggest_command("resume", "r1").line("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
-    assert suggest_external("${EDITOR:-vi}", "+3", "a b.yml").line("") == "${EDITOR:-vi} +3 'a b.yml'"
+    assert suggest_command("resume", "r1").to_shell("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
+    assert suggest_external("${EDITOR:-vi}", "+3", "a b.yml").to_shell("") == "${EDITOR:-vi} +3 'a b.yml'"
     assert (
-        suggest_retry("--confirm", "prod-1").line("", ["apply", "a b"]) == "orchestrator apply 'a b' --confirm prod-1"
+        suggest_retry("--confirm", "prod-1").to_shell("", ["apply", "a b"])
+        == "orchestrator apply 'a b' --confirm prod-1"
     )
 
 
 def test_a_command_about_an_unknown_inventory_is_left_out() -> None:
-    assert suggest_command("resume", "r1").line("") == ""
+    assert suggest_command("resume", "r1").to_shell("") == ""
 
 
 def test_no_text_has_a_placeholder_for_the_inventory() -> None:

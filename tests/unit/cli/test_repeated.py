@@ -4,7 +4,7 @@ import pytest
 import typer.main
 
 from orchestrator.cli.main import app
-from orchestrator.cli.repeated import repeated_option
+from orchestrator.cli.repeated import find_repeated_option
 
 PROGRAM = typer.main.get_command(app)
 
@@ -23,4 +23,4 @@ PROGRAM = typer.main.get_command(app)
     ],
 )
 def test_two_values_for_one_option_are_found(line, option):
-    assert repeated_option(PROGRAM, line.split()) == option
+    assert find_repeated_option(PROGRAM, line.split()) == option

@@ -9,7 +9,7 @@ import pytest
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Phase, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.scripts import Scripts, used_by
+from orchestrator.core.scripts import Scripts, scripts_used_by
 from tests.support.builders import plan, scripts
 
 TEXTS = {name: f"# {name}" for name in ("act.sh", "asked.sh", "needed.sh", "seen.sh", "spare.sh")}
@@ -27,14 +27,14 @@ def test_a_plan_carries_all_that_it_names_and_no_more() -> None:
     phase = Phase(
         name=PhaseName.KEEP, title="keep", steps=steps, requires=probe("needed.sh"), barrier=probe("asked.sh")
     )
-    assert set(used_by([phase], TEXTS)) == set(TEXTS) - {"spare.sh"}
-    assert used_by([phase], TEXTS)["act.sh"] == "# act.sh"
-    assert used_by([], TEXTS) == {}
+    assert set(scripts_used_by([phase], TEXTS)) == set(TEXTS) - {"spare.sh"}
+    assert scripts_used_by([phase], TEXTS)["act.sh"] == "# act.sh"
+    assert scripts_used_by([], TEXTS) == {}
 
 
 def test_a_text_that_is_not_there_is_an_error() -> None:
     with pytest.raises(KeyError):
-        used_by([Phase(name=PhaseName.KEEP, title="keep", barrier=probe("absent.sh"))], TEXTS)
+        scripts_used_by([Phase(name=PhaseName.KEEP, title="keep", barrier=probe("absent.sh"))], TEXTS)
 
 
 def test_only_what_lies_in_the_hosts_folder_is_a_script() -> None:
@@ -58,6 +58,6 @@ def test_a_script_of_an_earlier_release_is_ours_under_its_own_name_alone() -> No
     earlier = "echo an earlier text\n"
     sums = f"{hashlib.sha256(earlier.encode()).hexdigest()}  stop/hold.sh\n"
     found = Scripts({"host/stop/hold.sh": "echo today\n", "released/0.1.0.sha256": sums})
-    assert found.is_ours("stop/hold.sh", earlier)
-    assert not found.is_ours("stop/hold.sh", f"{earlier}rm -rf /\n")
-    assert not found.is_ours("keep/copy.sh", earlier)
+    assert found.is_genuine("stop/hold.sh", earlier)
+    assert not found.is_genuine("stop/hold.sh", f"{earlier}rm -rf /\n")
+    assert not found.is_genuine("keep/copy.sh", earlier)

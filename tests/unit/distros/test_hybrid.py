@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.core.checks import check_all
 from orchestrator.core.hosts.etcd_config import Tls
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
@@ -18,13 +18,13 @@ from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Order, Phase
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.undo import abort, rollback
-from orchestrator.core.plans.undo.target import Left, Undone
-from orchestrator.core.plans.workers import Workers
+from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
+from orchestrator.core.plans.workers import WorkerRestartPlanner
 from orchestrator.distros import KUBEADM
-from orchestrator.distros.recognition import etcd_is
+from orchestrator.distros.recognition import describe_etcd_setup
 from tests.support import builders
 from tests.support.builders import LAPTOP, PODS, RUN, altered, snapshot_facts
 from tests.unit.distros.kubespray_host import CONTROL, SSL, WRAPPER, read, unit
@@ -44,8 +44,8 @@ def test_etcd_is_a_unit_beside_the_pods_of_the_control_plane() -> None:
 
 def test_what_starts_etcd_is_told() -> None:
     pod = read(units=("kubelet",), files=CONTROL | {"etcd.yaml": part("etcd")})
-    assert [etcd_is("kubeadm", view) for view in (read(), pod)] == ["a unit of systemd", "a static pod"]
-    assert etcd_is("systemd", read()) == ""
+    assert [describe_etcd_setup("kubeadm", view) for view in (read(), pod)] == ["a unit of systemd", "a static pod"]
+    assert describe_etcd_setup("systemd", read()) == ""
 
 
 def test_hosts_with_etcd_alone_and_with_an_api_server_alone() -> None:
@@ -105,7 +105,7 @@ API = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
 def cluster(*, apart: bool) -> tuple[Inventory, dict[str, HostFacts]]:
     """Three masters with etcd's unit; their API servers beside it, or one on a host of its own."""
     declared, views = builders.inventory(restart=Restart.NONE), builders.masters(quorum=True)
-    tool = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.25")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.25")
     units = {"etcd.service": "active"} | ({} if apart else {"kublr-kubelet.service": "active"})
     own = {"pods": (), "is_installed": False} if apart else {"pods": tuple(pod for pod in PODS if pod.part != "etcd")}
     views = {name: altered(view, tools=(tool,), units=units, **own) for name, view in views.items()}
@@ -118,8 +118,8 @@ def cluster(*, apart: bool) -> tuple[Inventory, dict[str, HostFacts]]:
 
 def planned(*, apart: bool) -> dict[PhaseName, Phase]:
     declared, views = cluster(apart=apart)
-    way = strategy_of("manual", snapshot_facts(), masters_of(declared, views, RUN), KUBEADM, RUN)
-    return {phase.name: phase for phase in Restore(declared, views, KUBEADM, way, RUN, LAPTOP).phases()}
+    way = make_strategy("manual", snapshot_facts(), build_masters(declared, views, RUN), KUBEADM, RUN)
+    return {phase.name: phase for phase in RestorePlanner(declared, views, KUBEADM, way, RUN, LAPTOP).phases()}
 
 
 def steps(phases: dict[PhaseName, Phase], host: str) -> dict[str, list[str]]:
@@ -175,21 +175,25 @@ def test_the_leader_waits_longer_than_a_member_that_waits_in_vain() -> None:
     for name, view in views.items():
         assert view.member.config is not None
         views[name] = altered(view, config=replace(view.member.config, join_flags=("--election-timeout=5000",)))
-    way = strategy_of("manual", snapshot_facts(), masters_of(declared, views, RUN), KUBEADM, RUN)
-    phases = Restore(declared, views, KUBEADM, way, RUN, LAPTOP).phases()
+    way = make_strategy("manual", snapshot_facts(), build_masters(declared, views, RUN), KUBEADM, RUN)
+    phases = RestorePlanner(declared, views, KUBEADM, way, RUN, LAPTOP).phases()
     acts = [step.act for phase in phases for step in phase.steps if step.name == "down.last"]
     assert {act.values["seconds"] for act in acts if isinstance(act, Script)} == {"23"}
 
 
 def test_hosts_without_a_member_are_asked_for_the_nodes_of_workers() -> None:
     declared, views = cluster(apart=True)
-    step = Workers(declared.with_restart(Restart.SERVICES), views, KUBEADM, RUN, with_masters=False).phase().steps[0]
+    step = (
+        WorkerRestartPlanner(declared.with_restart(Restart.SERVICES), views, KUBEADM, RUN, with_masters=False)
+        .phase()
+        .steps[0]
+    )
     assert step.done_if is not None
     assert [look.host for look in step.done_if.looks] == ["worker-1", "master-1", "master-2", "master-3", "api-1"]
 
 
 def test_a_start_does_not_wait_for_a_quorum() -> None:
-    start = KUBEADM.start(API, altered(HostFacts("api-1"), units={"etcd.service": "inactive"}))
+    start = KUBEADM.start_etcd(API, altered(HostFacts("api-1"), units={"etcd.service": "inactive"}))
     assert (start.argv, start.leaves_daemon) == (("systemctl", "start", "--no-block", "etcd.service"), True)
 
 
@@ -198,28 +202,28 @@ def test_a_start_does_not_wait_for_a_quorum() -> None:
 BACK = "20261122t040000z-aaaa"
 
 
-def undone(*begun: str) -> Undone:
+def undone(*begun: str) -> UndoTarget:
     """A run that has stopped hosts apart, to be undone."""
     declared, views = cluster(apart=True)
     records = {host: [ActionRecord(step, 1, ActionState.ENDED, 0) for step in begun] for host in views}
-    return Undone(
+    return UndoTarget(
         plan=builders.plan(declared, views, strategy="manual"),
         inventory=declared,
-        views=views,
+        facts_by_host=views,
         distro=KUBEADM,
         run=BACK,
         laptop=LAPTOP,
         records=records,
-        left={host.name: Left("whole") for host in declared.masters},
+        leftovers={host.name: RunLeftovers("whole") for host in declared.masters},
     )
 
 
 @pytest.mark.parametrize(
     ("way_back", "begun", "moved_by"),
-    [(abort.abort, ("stop.hold",), RUN), (rollback.rollback, ("stop.hold", "start.lift"), BACK)],
+    [(abort.plan_abort, ("stop.hold",), RUN), (rollback.plan_rollback, ("stop.hold", "start.lift"), BACK)],
 )
 def test_a_way_back_starts_the_api_servers_of_other_hosts(
-    way_back: Callable[[Undone], tuple[Phase, ...]], begun: tuple[str, ...], moved_by: str
+    way_back: Callable[[UndoTarget], tuple[Phase, ...]], begun: tuple[str, ...], moved_by: str
 ) -> None:
     """An abort finds their manifests where the run has put them; a rollback has moved them itself."""
     phases = {phase.name: phase for phase in way_back(undone(*begun))}

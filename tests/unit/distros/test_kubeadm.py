@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Order, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.distros import KUBEADM
 from tests.support import builders
 from tests.support.builders import LAPTOP, RUN, altered, snapshot_facts
@@ -71,17 +71,17 @@ def test_what_cannot_be_restored_is_told() -> None:
     )
 
 
-def planned(*, checks_peers: bool = True) -> Restore:
+def planned(*, checks_peers: bool = True) -> RestorePlanner:
     cluster, views = builders.inventory(), builders.masters(quorum=True)
     etcd = views["master-2"].member.config
     assert etcd
     views["master-2"] = altered(views["master-2"], config=replace(etcd, checks_peers=checks_peers))
-    tool = Tool(ToolPlace.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
+    tool = RestoreTool(ToolLocation.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
     views = {
         name: altered(view, tools=(tool,), units={"kublr-kubelet.service": "active"}) for name, view in views.items()
     }
-    way = strategy_of("manual", snapshot_facts(), masters_of(cluster, views, RUN), KUBEADM, RUN)
-    return Restore(cluster, views, KUBEADM, way, RUN, LAPTOP)
+    way = make_strategy("manual", snapshot_facts(), build_masters(cluster, views, RUN), KUBEADM, RUN)
+    return RestorePlanner(cluster, views, KUBEADM, way, RUN, LAPTOP)
 
 
 def moves(steps: tuple[Step, ...]) -> list[tuple[str, tuple[str, ...]]]:

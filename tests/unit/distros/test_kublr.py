@@ -11,13 +11,13 @@ from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, Disk, Host
 from orchestrator.core.inventory.declared import Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import DISTROS, KUBLR
-from orchestrator.distros.control_kublr import ControlKublr
-from orchestrator.distros.control_pods import ControlPods
-from orchestrator.distros.control_units import ControlUnits
-from orchestrator.distros.etcd_either import EtcdEither
-from orchestrator.distros.etcd_kublr import EtcdKublr
-from orchestrator.distros.etcd_unit import EtcdUnit
-from orchestrator.distros.pair import Pair
+from orchestrator.distros.control_kublr import KublrControlPlane
+from orchestrator.distros.control_pods import StaticPodControlPlane
+from orchestrator.distros.control_units import SystemdControlPlane
+from orchestrator.distros.etcd_kublr import KublrEtcd
+from orchestrator.distros.etcd_pod_or_unit import PodOrUnitEtcd
+from orchestrator.distros.etcd_unit import SystemdEtcd
+from orchestrator.distros.pair import ComposedDistro
 from tests.support.builders import inventory, masters
 from tests.unit.distros.kublr_host import read
 from tests.unit.distros.pods import part, pod_facts
@@ -135,7 +135,7 @@ def test_a_volume_that_is_not_there() -> None:
 
 def test_what_all_masters_must_share_is_hashed() -> None:
     api = ApiServerFacts(client_ca="/ca.crt", service_account_keys=("/sa.pub",), encryption="/encryption.yaml")
-    look = KUBLR.look_at_volume(host(Role.MASTER), replace(read(), api=api))
+    look = KUBLR.volume_query(host(Role.MASTER), replace(read(), api=api))
     assert look is not None
     assert look.values["shared"] == ("/ca.crt", "/sa.pub", "/encryption.yaml")
 
@@ -151,7 +151,7 @@ def test_a_worker_as_recorded() -> None:
     assert view.machine.units["kublr.service"] == "active"
     assert view.member.config is None
     assert view.faults == ()  # it needs no manifest
-    assert KUBLR.look_at_volume(host(Role.WORKER), view) is None
+    assert KUBLR.volume_query(host(Role.WORKER), view) is None
 
 
 def test_a_host_that_says_nothing() -> None:
@@ -161,7 +161,7 @@ def test_a_host_that_says_nothing() -> None:
     (fault,) = view.faults
     assert (fault.name, fault.host) == ("manifest", "master-1")
     assert fault.what == "no file in /etc/kubernetes/manifests runs etcd"
-    assert KUBLR.look_at_volume(host(), view) is None
+    assert KUBLR.volume_query(host(), view) is None
 
 
 def test_a_manifest_that_cannot_be_understood() -> None:
@@ -239,21 +239,21 @@ def test_logind_that_ends_processes_is_seen() -> None:
 
 
 def test_kublr_and_its_kubelet_stop_first_and_docker_last() -> None:
-    assert KUBLR.stop_units(host()) == (("kublr.service",), ("kublr-kubelet.service",))
-    assert KUBLR.down_units(host()) == (("docker.socket", "docker.service"),)
+    assert KUBLR.units_stopped_before_etcd(host()) == (("kublr.service",), ("kublr-kubelet.service",))
+    assert KUBLR.units_stopped_with_etcd(host()) == (("docker.socket", "docker.service"),)
     renamed = host().model_copy(update={"units": Units(kublr="agent", kubelet="kubelet.service", runtime="dockerd")})
-    assert KUBLR.stop_units(renamed) == (("agent.service",), ("kubelet.service",))
-    assert KUBLR.down_units(renamed) == (("docker.socket", "dockerd.service"),)
+    assert KUBLR.units_stopped_before_etcd(renamed) == (("agent.service",), ("kubelet.service",))
+    assert KUBLR.units_stopped_with_etcd(renamed) == (("docker.socket", "dockerd.service"),)
 
 
 def test_the_looks_name_this_hosts_own_paths() -> None:
     own = host(state="/s", kublr="/k/kublr", manifests="/m", hosts="/h")
-    look = KUBLR.look_at_host(own)
+    look = KUBLR.host_query(own)
     assert look.file == "observe/host.sh"
     paths = {"state": "/s", "agent": "/k/kublr", "manifests": "/m", "hosts": "/h"}
     units = ("kublr.service", "kublr-kubelet.service", "docker.socket", "docker.service")
     assert look.values == paths | {"kubelet": "kublr-kubelet.service", "units": units}
-    volume = KUBLR.look_at_volume(own, read())
+    volume = KUBLR.volume_query(own, read())
     assert volume is not None
     assert {
         "data": "/mnt/master-pd/etcd",
@@ -274,7 +274,7 @@ def master() -> tuple[Host, HostFacts]:
 def test_the_vendors_commands() -> None:
     on, view = master()
     assert KUBLR.take_snapshot(on, view).values == {"agent": "/opt/kublr/bin/kublr"}
-    assert KUBLR.schedule(on, view, "/s/r/snapshot.db", "ab").values == {
+    assert KUBLR.schedule_restore(on, view, "/s/r/snapshot.db", "ab").values == {
         "agent": "/opt/kublr/bin/kublr",
         "snapshot": "/s/r/snapshot.db",
         "member": "/mnt/master-pd/etcd/member",
@@ -282,26 +282,30 @@ def test_the_vendors_commands() -> None:
         "sha256": "ab",
     }
     # The agent starts kubelet and Docker; what is started must not keep the host's lock.
-    start = KUBLR.start(on, view)
+    start = KUBLR.start_etcd(on, view)
     assert start.argv == ("systemctl", "start", "--no-block", "kublr.service")
     assert start.leaves_daemon
 
 
 def test_every_distribution_is_a_pair_of_parts() -> None:
-    parts = {name: (type(pair.etcd), type(pair.control)) for name, pair in DISTROS.items() if isinstance(pair, Pair)}
+    parts = {
+        name: (type(pair.etcd), type(pair.control))
+        for name, pair in DISTROS.items()
+        if isinstance(pair, ComposedDistro)
+    }
     assert parts == {
-        "kublr": (EtcdKublr, ControlKublr),
-        "kubeadm": (EtcdEither, ControlPods),
-        "systemd": (EtcdUnit, ControlUnits),
+        "kublr": (KublrEtcd, KublrControlPlane),
+        "kubeadm": (PodOrUnitEtcd, StaticPodControlPlane),
+        "systemd": (SystemdEtcd, SystemdControlPlane),
     }
 
 
 def test_any_two_parts_make_a_distribution() -> None:
-    hybrid = Pair(EtcdUnit(), ControlPods(), new_master="")
-    values = hybrid.look_at_host(host()).values
+    hybrid = ComposedDistro(SystemdEtcd(), StaticPodControlPlane(), new_master_instructions="")
+    values = hybrid.host_query(host()).values
     assert (values["etcd_unit"], values["manifests"]) == ("etcd.service", "/etc/kubernetes/manifests")
-    assert hybrid.down_units(host()) == (("etcd.service",), ("kublr-kubelet.service",))
-    assert hybrid.down_units(host(Role.API)) == (("kublr-kubelet.service",),)
+    assert hybrid.units_stopped_with_etcd(host()) == (("etcd.service",), ("kublr-kubelet.service",))
+    assert hybrid.units_stopped_with_etcd(host(Role.API)) == (("kublr-kubelet.service",),)
     facts = pod_facts({"api": part("kube-apiserver")}) | {"units": ""}
     said = [finding.what for finding in hybrid.read_host(host(), facts, 0.0).faults]
     assert [what for what in said if what.startswith("no unit")] == [
@@ -312,7 +316,7 @@ def test_any_two_parts_make_a_distribution() -> None:
 
 def test_every_distribution_says_how_a_new_machine_becomes_a_master() -> None:
     words = {"kublr": "let Kublr set up", "kubeadm": "kubeadm token create --print-join-command", "systemd": "its unit"}
-    assert [name for name, word in words.items() if word in DISTROS[name].new_master] == list(DISTROS)
+    assert [name for name, word in words.items() if word in DISTROS[name].new_master_instructions] == list(DISTROS)
 
 
 def test_a_disk_line() -> None:

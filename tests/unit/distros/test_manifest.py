@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.etcd_config import DEFAULT_QUOTA_BYTES, NO_QUOTA_BYTES, EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.distros.manifest import parse_manifest, read_api
@@ -74,7 +74,8 @@ def test_the_environment() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "quota"), [("", QUOTA_BYTES), ("0", QUOTA_BYTES), ("8589934592", 8 << 30), ("-1", NO_QUOTA_BYTES)]
+    ("value", "quota"),
+    [("", DEFAULT_QUOTA_BYTES), ("0", DEFAULT_QUOTA_BYTES), ("8589934592", 8 << 30), ("-1", NO_QUOTA_BYTES)],
 )
 def test_quota_of_the_database(value: str, quota: int) -> None:
     assert parse(pod({"ETCD_QUOTA_BACKEND_BYTES": value})).quota_bytes == quota

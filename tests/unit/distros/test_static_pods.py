@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.static_pods import Part, StaticPod, files_of
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod, manifest_names
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.static_pods import read_pods
 from tests.unit.distros.pods import FOLDER, part, pod_facts
 from tests.unit.distros.recordings import host
 
 
-def read(files: dict[str, str], **facts: str) -> tuple[dict[str, Part | None], tuple[Finding, ...]]:
+def read(files: dict[str, str], **facts: str) -> tuple[dict[str, ControlPlaneComponent | None], tuple[Finding, ...]]:
     pods, findings = read_pods(host(), pod_facts(files) | facts)
     return {pod.file: pod.part for pod in pods}, findings
 
@@ -26,24 +26,36 @@ HAPROXY = part("haproxy", "-f", "/etc/haproxy/kube-apiserver.cfg", "--secure-por
 @pytest.mark.parametrize(
     ("text", "found"),
     [
-        (part("kube-apiserver"), Part.API_SERVER),
-        (part("/usr/local/bin/kube-scheduler"), Part.SCHEDULER),
+        (part("kube-apiserver"), ControlPlaneComponent.API_SERVER),
+        (part("/usr/local/bin/kube-scheduler"), ControlPlaneComponent.SCHEDULER),
         (part("etcd", namespace="other"), None),
         (part("etcd", namespace=""), None),
         (HAPROXY, None),
-        (container("name: a, command: [/go-runner, --log-file=/x, /bin/kube-apiserver, --v=2]"), Part.API_SERVER),
-        (container("name: a, command: [/hyperkube, kube-controller-manager]"), Part.CONTROLLER_MANAGER),
-        (container("name: a, command: [/hyperkube, apiserver, --v=2]"), Part.API_SERVER),
-        (container('name: a, command: [/bin/sh, -ec, "ulimit -n 9; exec /bin/etcd --name=a"]'), Part.ETCD),
+        (
+            container("name: a, command: [/go-runner, --log-file=/x, /bin/kube-apiserver, --v=2]"),
+            ControlPlaneComponent.API_SERVER,
+        ),
+        (
+            container("name: a, command: [/hyperkube, kube-controller-manager]"),
+            ControlPlaneComponent.CONTROLLER_MANAGER,
+        ),
+        (container("name: a, command: [/hyperkube, apiserver, --v=2]"), ControlPlaneComponent.API_SERVER),
+        (
+            container('name: a, command: [/bin/sh, -ec, "ulimit -n 9; exec /bin/etcd --name=a"]'),
+            ControlPlaneComponent.ETCD,
+        ),
         (container('name: a, command: [sh, -c, "etcdctl --cacert /pki/etcd snapshot save x"]'), None),
-        (container("name: kube-scheduler, image: x"), Part.SCHEDULER),
-        (container("name: etcd, command: [/start.sh]"), Part.ETCD),
-        (container("name: a, command: [agent], env: [{name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: b}]"), Part.ETCD),
+        (container("name: kube-scheduler, image: x"), ControlPlaneComponent.SCHEDULER),
+        (container("name: etcd, command: [/start.sh]"), ControlPlaneComponent.ETCD),
+        (
+            container("name: a, command: [agent], env: [{name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: b}]"),
+            ControlPlaneComponent.ETCD,
+        ),
         (container("name: etcd, command: [etcd-backup]"), None),
-        (container("name: kms}, {name: a, command: [kube-apiserver]"), Part.API_SERVER),
+        (container("name: kms}, {name: a, command: [kube-apiserver]"), ControlPlaneComponent.API_SERVER),
     ],
 )
-def test_a_part_is_known_by_what_its_container_starts(text: str, found: Part | None) -> None:
+def test_a_part_is_known_by_what_its_container_starts(text: str, found: ControlPlaneComponent | None) -> None:
     parts, findings = read({"any.name~": text})
     assert (parts, findings) == ({"any.name~": found}, ())
 
@@ -55,7 +67,7 @@ def test_flags_and_ports_of_a_pod() -> None:
     flags = (("client-ca-file", "/etc/pki/ca.crt"),)
     assert pod == StaticPod(
         f"{FOLDER}/a",
-        Part.API_SERVER,
+        ControlPlaneComponent.API_SERVER,
         "kube-apiserver",
         "kube-system",
         ("",),
@@ -68,7 +80,7 @@ def test_flags_and_ports_of_a_pod() -> None:
 def test_a_copy_is_found_and_moved_with_the_rest() -> None:
     scheduler = part("kube-scheduler")
     pods, (twice,) = read_pods(host(), pod_facts({"a-copy": scheduler, "kube-scheduler.yaml": scheduler}))
-    assert files_of(pods, Part.SCHEDULER) == ("a-copy", "kube-scheduler.yaml")
+    assert manifest_names(pods, ControlPlaneComponent.SCHEDULER) == ("a-copy", "kube-scheduler.yaml")
     assert (twice.name, twice.severity, twice.host) == ("static-pod-twice", Severity.BLOCK, "master-1")
     assert f"{FOLDER}/kube-scheduler.yaml and {FOLDER}/a-copy" in twice.what
     assert f"mv -n {FOLDER}/a-copy /etc/kubernetes/" in twice.remedy
@@ -99,7 +111,7 @@ def test_nothing_in_a_file_ends_the_program(spec: str) -> None:
 
 
 def test_of_several_documents_kubelet_reads_the_first() -> None:
-    assert read({"x": f"{part('etcd')}---\n{part('kube-apiserver')}"})[0] == {"x": Part.ETCD}
+    assert read({"x": f"{part('etcd')}---\n{part('kube-apiserver')}"})[0] == {"x": ControlPlaneComponent.ETCD}
 
 
 def test_files_that_a_run_has_moved_away_count_where_the_folder_has_none() -> None:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.inventory.declared import Restart, Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Phase, Probe
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.distros import SYSTEMD
 from orchestrator.distros.unit import parse_environment_file, parse_service
 from tests.support import builders
@@ -119,11 +119,18 @@ def test_an_api_server_beside_it_and_one_on_a_host_of_its_own() -> None:
 def test_units_stop_from_the_outside_in_and_start_from_the_inside_out() -> None:
     distro, view = SYSTEMD, read()
     controllers = ("kube-controller-manager.service", "kube-scheduler.service")
-    assert distro.stop_units(host()) == (controllers, ("kube-apiserver.service",)) == distro.stop_units(host(Role.API))
-    assert (distro.down_units(host()), distro.down_units(host(Role.API))) == ((("etcd.service",),), ())
+    assert (
+        distro.units_stopped_before_etcd(host())
+        == (controllers, ("kube-apiserver.service",))
+        == distro.units_stopped_before_etcd(host(Role.API))
+    )
+    assert (distro.units_stopped_with_etcd(host()), distro.units_stopped_with_etcd(host(Role.API))) == (
+        (("etcd.service",),),
+        (),
+    )
     worker = host(Role.WORKER).model_copy(update={"units": Units(kubelet="my-kubelet")})
-    assert distro.down_units(worker) == (("my-kubelet.service",),), "as the host's inventory names it"
-    assert starts(distro.start(host(), view)) == ("etcd.service",)
+    assert distro.units_stopped_with_etcd(worker) == (("my-kubelet.service",),), "as the host's inventory names it"
+    assert starts(distro.start_etcd(host(), view)) == ("etcd.service",)
     assert starts(distro.start_api(host(), view, "r")) == ("kube-apiserver.service",)
     assert starts(distro.start_controllers(host(), view, "r")) == ("kube-scheduler.service",)
     alone = read(there=HERE[:1])
@@ -176,14 +183,14 @@ def planned() -> dict[PhaseName, Phase]:
     declared, views = builders.inventory(restart=Restart.NONE), builders.masters()
     alone = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
     declared = declared.model_copy(update={"hosts": (*declared.hosts, alone)})
-    tool = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21")
     units = {"etcd.service": "active", "kube-apiserver.service": "not-found"}
     views = {
         name: altered(view, tools=(tool,), units=units, is_installed=False, port=6443) for name, view in views.items()
     }
     views["api-1"] = altered(HostFacts("api-1"), units=dict.fromkeys(HERE[1:], "active"), systemd=True)
-    way = strategy_of("manual", snapshot_facts(), masters_of(declared, views, RUN), SYSTEMD, RUN)
-    phases = Restore(declared, views, SYSTEMD, way, RUN, LAPTOP).phases()
+    way = make_strategy("manual", snapshot_facts(), build_masters(declared, views, RUN), SYSTEMD, RUN)
+    phases = RestorePlanner(declared, views, SYSTEMD, way, RUN, LAPTOP).phases()
     return {phase.name: phase for phase in phases}
 
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.etcd import can_be_proven
-from orchestrator.core.checks.members import members_fit
+from orchestrator.core.checks.etcd import check_proof_possible
+from orchestrator.core.checks.membership import check_membership
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.hostsfile import peer_names
 from orchestrator.core.hosts.network import api_addresses, peer_address, peer_addresses
@@ -171,8 +171,8 @@ def test_only_a_single_member_can_do_with_etcds_defaults() -> None:
     view = read(etcd_environment_1="ETCD_DATA_DIR=/var/lib/etcd/default\n")
     assert (etcd_of(view).peer_url, etcd_of(view).client_url) == ("http://localhost:2380", "http://localhost:2379")
     assert peer_names({"master-1": host()}, {"master-1": view}) == {}, "nothing for the hosts file"
-    assert not list(members_fit(inventory(1, 0), {"master-1": view}))
-    found = members_fit(inventory(2, 0).leave_out(("master-2",)), {"master-1": view})
+    assert not list(check_membership(inventory(1, 0), {"master-1": view}))
+    found = check_membership(inventory(2, 0).leave_out(("master-2",)), {"master-1": view})
     assert [it.what for it in found] == ["it advertises http://localhost:2380, which no peer reaches"]
 
 
@@ -181,7 +181,7 @@ def test_a_member_that_joined_has_no_token() -> None:
         "ETCD_NAME=master-2\nETCD_INITIAL_ADVERTISE_PEER_URLS=https://10.40.0.12:2380\nETCD_INITIAL_CLUSTER_TOKEN=\n"
     )
     views = {"master-1": read(), "master-2": read(etcd_environment_1=joined)}
-    assert {finding.name for finding in members_fit(inventory(2, 0), views)} == {"old-members"}
+    assert {finding.name for finding in check_membership(inventory(2, 0), views)} == {"old-members"}
 
 
 @pytest.mark.parametrize(("line", "free"), [("/dev/sda2 0 0 0 - /var", None), ("/dev/sda2 9 9 0 100% /var", 0)])
@@ -235,5 +235,5 @@ def test_the_last_mount_says_whether_programs_run(mounts: str, noexec: bool) -> 
     ],
 )
 def test_a_member_that_cannot_be_asked_blocks_before_the_stop(changes: dict[str, object], what: str) -> None:
-    assert not list(can_be_proven(host(), read()))
-    assert any(what in finding.what for finding in can_be_proven(host(), altered(read(), **changes)))
+    assert not list(check_proof_possible(host(), read()))
+    assert any(what in finding.what for finding in check_proof_possible(host(), altered(read(), **changes)))

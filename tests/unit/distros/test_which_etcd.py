@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.core.hosts.static_pods import Part, files_of
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
 from tests.unit.distros.kubeadm_host import manifest, read
 from tests.unit.distros.pods import FOLDER, part
 
@@ -27,7 +27,7 @@ def names(view):
 def test_second_etcd_is_named_and_left_alone():
     view = read({"etcd-events.yaml": EVENTS, **API})
     assert (view.member.config.data, names(view)) == ("/var/lib/etcd", ["second-etcd"])
-    assert files_of(view.pods, Part.ETCD) == ("etcd.yaml",)
+    assert manifest_names(view.pods, ControlPlaneComponent.ETCD) == ("etcd.yaml",)
 
 
 def test_main_etcd_is_found_while_a_run_has_moved_it_away():

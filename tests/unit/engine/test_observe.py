@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.engine.observe import _offset, refuse_silent
+from orchestrator.engine.observe import _clock_offset_s, raise_if_unreachable
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, suggest_command, suggest_retry
 
 
@@ -28,7 +28,7 @@ def test_masters_without_an_answer(
 ) -> None:
     outputs = {f"master-{number}": silent(failure, "why") for number, failure in enumerate(failures)}
     with pytest.raises(error) as raised:
-        refuse_silent(outputs)
+        raise_if_unreachable(outputs)
     assert raised.value.exit_code == code
     heading, lines = f"cannot examine {len(outputs)} hosts:", [f"  {name}: why" for name in outputs]
     said = raised.value.message.splitlines()
@@ -41,7 +41,7 @@ def test_masters_without_an_answer(
 def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
     slow = Output(None, failure=Failure.TIMEOUT, detail="observe/host.sh took longer than 300 s", limit_s=300)
     with pytest.raises(UnreachableError, match="overloaded") as raised:
-        refuse_silent({"master-1": slow})
+        raise_if_unreachable({"master-1": slow})
     assert "--without" not in raised.value.message
     assert raised.value.next_step == suggest_retry("--host-timeout", "1500")
 
@@ -57,6 +57,6 @@ def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
     ],
 )
 def test_a_clock_is_off_by_what_no_delay_explains(first: str, last: str, offset_s: float) -> None:
-    assert _offset({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(
+    assert _clock_offset_s({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(
         offset_s, nan_ok=True
     )

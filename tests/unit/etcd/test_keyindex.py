@@ -14,16 +14,16 @@ def test_index_behaves_like_dict(stored: dict[bytes, int], asked: list[bytes]) -
     for key, revision in stored.items():
         index.add(key, memoryview(b""), revision)
     for key in asked:
-        assert index.take(key) == stored.get(key, ABSENT)
-    assert list(index.left()) == [key for key in stored if key not in asked]
+        assert index.pop(key) == stored.get(key, ABSENT)
+    assert list(index.remaining()) == [key for key in stored if key not in asked]
 
 
 def test_key_is_taken_once() -> None:
     index = KeyIndex()
     index.add(b"a", memoryview(b""), 7)
-    assert (index.take(b"a"), index.take(b"a")) == (7, ABSENT)
+    assert (index.pop(b"a"), index.pop(b"a")) == (7, ABSENT)
 
 
 def test_empty_index() -> None:
-    assert KeyIndex().take(b"a") == ABSENT
-    assert list(KeyIndex().left()) == []
+    assert KeyIndex().pop(b"a") == ABSENT
+    assert list(KeyIndex().remaining()) == []

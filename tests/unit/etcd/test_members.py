@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from orchestrator.etcd import members
-from orchestrator.etcd.members import AnswerError, HashKv
+from orchestrator.etcd.members import HashKv, ResponseError
 
 PARSERS: tuple[Callable[[str], object], ...] = (
     members.parse_members, members.parse_hash_kv, members.parse_versions, members.parse_health,
@@ -17,14 +17,14 @@ WRONG = ("", "null", "[1]", '{"header": 5}', '[{"id": {}}]', "<html>", "404 page
 @pytest.mark.parametrize("parse", PARSERS, ids=lambda parse: parse.__name__)
 @pytest.mark.parametrize("body", WRONG)
 def test_other_answer_is_refused_and_quoted(parse: Callable[[str], object], body: str) -> None:
-    with pytest.raises(AnswerError) as refused:
+    with pytest.raises(ResponseError) as refused:
         parse(body)
     assert repr(body) in str(refused.value)
     assert "\n" not in str(refused.value)
 
 
 def test_long_answer_is_truncated_in_message() -> None:
-    with pytest.raises(AnswerError) as refused:
+    with pytest.raises(ResponseError) as refused:
         members.parse_health("x" * 100_000)
     assert len(str(refused.value)) < 400
 
@@ -37,7 +37,7 @@ def test_hash_kv_of_etcd_3_6_has_additional_field() -> None:
 
 @pytest.mark.parametrize("body", ['{"header":{},"hash":1,"compact_revision":1}', '{"hash":1}', "{}"])
 def test_hash_without_revision_is_refused(body: str) -> None:
-    with pytest.raises(AnswerError):
+    with pytest.raises(ResponseError):
         members.parse_hash_kv(body)
 
 
@@ -62,5 +62,5 @@ def test_empty_range() -> None:
 
 
 def test_invalid_base64_is_refused() -> None:
-    with pytest.raises(AnswerError):
+    with pytest.raises(ResponseError):
         members.parse_range('{"header":{"revision":"5"},"kvs":[{"key":"!"}]}')

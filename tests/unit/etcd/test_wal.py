@@ -9,46 +9,46 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from orchestrator.etcd.wal import LogEnd, WalError, commit_newest, read_log_end
+from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end
 from tests.unit.etcd.wal_files import NAME
 
-STATE = LogEnd(term=3, index=120, committed=118, state_term=3, vote=-7)
+STATE = WalEnd(term=3, index=120, committed=118, state_term=3, vote=-7)
 
 
-def file(*states: LogEnd) -> bytes:
+def file(*states: WalEnd) -> bytes:
     """The first records of a log: each commits up to the index of one state."""
     content = b""
     for state in states:
-        crc = read_log_end(NAME, [content]).crc if content else 0
-        content += commit_newest(replace(state, crc=crc, committed=0))
+        crc = read_wal_end(NAME, [content]).crc if content else 0
+        content += commit_frame(replace(state, crc=crc, committed=0))
     return content + bytes(64)
 
 
 def test_record_commits_the_newest_entry() -> None:
-    end = read_log_end(NAME, [file(STATE)])
+    end = read_wal_end(NAME, [file(STATE)])
     assert (end.committed, end.state_term, end.vote) == (120, 3, -7)
     assert end.offset % 8 == 0
-    assert commit_newest(LogEnd(index=120, committed=120)) == b""
+    assert commit_frame(WalEnd(index=120, committed=120)) == b""
 
 
 def test_new_file_without_an_entry_ends_before_its_first_index() -> None:
-    end = read_log_end(NAME, [file(STATE)])
+    end = read_wal_end(NAME, [file(STATE)])
     assert (end.term, end.index) == (3, 0x63)
 
 
 def test_damaged_record_ends_the_log_before_it() -> None:
-    whole = file(STATE, LogEnd(term=4, index=130, state_term=4))
-    first = read_log_end(NAME, [file(STATE)])
+    whole = file(STATE, WalEnd(term=4, index=130, state_term=4))
+    first = read_wal_end(NAME, [file(STATE)])
     torn = bytearray(whole)
     torn[first.offset + 14] ^= 1
-    assert read_log_end(NAME, [whole]).committed == 130
-    assert read_log_end(NAME, [bytes(torn)]) == first
+    assert read_wal_end(NAME, [whole]).committed == 130
+    assert read_wal_end(NAME, [bytes(torn)]) == first
 
 
 @pytest.mark.parametrize("name", ["", "0.tmp", "../0000000000000001-0000000000000064.wal", f"{NAME}\n"])
 def test_other_names_are_refused(name: str) -> None:
     with pytest.raises(WalError, match="is not a file of a write-ahead log"):
-        read_log_end(name, [file(STATE)])
+        read_wal_end(name, [file(STATE)])
 
 
 @given(st.binary(max_size=200), st.integers(0, 100), st.binary(max_size=8))
@@ -58,9 +58,9 @@ def test_hostile_bytes_raise_nothing_else(content: bytes, start: int, more: byte
     good[start : start + len(more)] = more
     for told in (content, bytes(good)):
         with contextlib.suppress(WalError):
-            read_log_end(NAME, [told])
+            read_wal_end(NAME, [told])
 
 
 def test_pieces_may_end_anywhere() -> None:
-    whole = file(STATE, LogEnd(term=4, index=130, state_term=4))
-    assert read_log_end(NAME, (bytes([byte]) for byte in whole)) == read_log_end(NAME, [whole])
+    whole = file(STATE, WalEnd(term=4, index=130, state_term=4))
+    assert read_wal_end(NAME, (bytes([byte]) for byte in whole)) == read_wal_end(NAME, [whole])

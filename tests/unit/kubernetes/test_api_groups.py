@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from orchestrator.adapters.objects.kubernetes_schema import TABLE
-from orchestrator.kubernetes.api_groups import served_as
+from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH
+from orchestrator.kubernetes.api_groups import api_resource
 from tools.schema.__main__ import format_table
 
 NEVER_STORED = {
@@ -37,13 +37,13 @@ def plural(kind: str) -> str:
 
 
 def test_the_committed_table_has_the_format_that_the_generator_writes() -> None:
-    assert TABLE.read_bytes() == format_table(json.loads(TABLE.read_bytes()))
+    assert SCHEMA_PATH.read_bytes() == format_table(json.loads(SCHEMA_PATH.read_bytes()))
 
 
 def test_every_kind_that_is_stored_is_served_somewhere() -> None:
     """The table of kinds comes from Kubernetes' own modules: what a new version adds fails here."""
-    kinds = json.loads(TABLE.read_bytes())["kinds"]
+    kinds = json.loads(SCHEMA_PATH.read_bytes())["kinds"]
     named = {(api.rpartition("/")[0], plural(kind)) for api, kind in (name.split() for name in kinds)}
     stored = {(group, name) for group, name in named if name not in NEVER_STORED.get(group, "").split()}
     assert len(stored) > 70
-    assert [f"{group}/{name}" for group, name in sorted(stored) if served_as(name) != f"{group}/{name}"] == []
+    assert [f"{group}/{name}" for group, name in sorted(stored) if api_resource(name) != f"{group}/{name}"] == []

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.kubernetes import nodes
-from orchestrator.kubernetes.fields import PREFIX, ObjectError
+from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError
 from orchestrator.kubernetes.nodes import Lease, Node, read_lease, read_node
 from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes
 
@@ -84,7 +84,7 @@ def test_other_value_is_refused_with_reason(value: bytes, why: str) -> None:
 @given(st.binary(max_size=80))
 def test_no_bytes_crash_the_reader(tail: bytes) -> None:
     head = LEASE_BY_HAND[: 4 + 33]
-    for value in (PREFIX + tail, head + b"\x12" + bytes([len(tail)]) + tail):
+    for value in (PROTOBUF_PREFIX + tail, head + b"\x12" + bytes([len(tail)]) + tail):
         try:
             read_lease(value)
         except ObjectError:

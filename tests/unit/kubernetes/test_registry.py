@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.kubernetes.registry import OTHER, Folders, ObjectKey, read_key
+from orchestrator.kubernetes.registry import OTHER_KEYS, KeyCounter, ObjectKey, read_key
 
 KEYS = {
     "configmaps/shop/cart": ("configmaps", "shop", "cart"),
@@ -16,7 +16,7 @@ KEYS = {
     "example.com/gadgets/red": ("gadgets.example.com", "", "red"),
     "apiregistration.k8s.io/apiservices/v1.apps": ("apiservices.apiregistration.k8s.io", "", "v1.apps"),
     "events/shop/web.17a/b": ("events", "shop", "web.17a/b"),
-    "alone": (OTHER, "", "alone"),
+    "alone": (OTHER_KEYS, "", "alone"),
 }
 
 
@@ -27,8 +27,8 @@ def test_keys_of_objects_are_parsed(prefix: str, key: str) -> None:
 
 
 def test_key_outside_prefix_is_other() -> None:
-    assert read_key(b"/registry/", b"compact_rev_key") == (OTHER, "", "compact_rev_key")
-    assert read_key(b"/registry/", b"\xff\0") == (OTHER, "", "\N{REPLACEMENT CHARACTER}\0")
+    assert read_key(b"/registry/", b"compact_rev_key") == (OTHER_KEYS, "", "compact_rev_key")
+    assert read_key(b"/registry/", b"\xff\0") == (OTHER_KEYS, "", "\N{REPLACEMENT CHARACTER}\0")
 
 
 def test_full_names() -> None:
@@ -37,7 +37,7 @@ def test_full_names() -> None:
 
 
 def prefix_of(*keys: str) -> bytes:
-    folders = Folders()
+    folders = KeyCounter()
     for key in keys:
         folders.add(key.encode())
     return folders.prefix()

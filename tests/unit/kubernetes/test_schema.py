@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
-from orchestrator.kubernetes.fields import PREFIX, ObjectError
+from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError
 from orchestrator.kubernetes.schema import Schema
 from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes, volume_bytes
 
@@ -60,7 +60,7 @@ def test_fields_of_a_newer_kubernetes_are_told() -> None:
         (object_bytes("example.com/v1", "Widget", "", "x", ""), "example.com/v1 Widget is not a kind"),
         (b'{"metadata": "text"}', "not an object of Kubernetes"),
         (b"{", "JSON in it that cannot be read"),
-        (PREFIX + b"\x0a\xff", "damaged"),
+        (PROTOBUF_PREFIX + b"\x0a\xff", "damaged"),
     ],
 )
 def test_what_cannot_be_read_says_why(value: bytes, why: str) -> None:

@@ -8,16 +8,16 @@ from itertools import count
 
 from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Phase, Step
-from orchestrator.core.model.step_name import PhaseName, StepName, part_of
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.undo.phases import (
-    claim_phase,
-    release_step,
     removal_step,
+    undo_claim_phase,
     undo_phase,
+    undo_release_step,
 )
-from orchestrator.core.plans.undo.target import Undone
+from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.text import format_size
 from orchestrator.errors import RefusedError, suggest_command
 
@@ -26,32 +26,40 @@ class NothingLeftError(RefusedError):
     """The run has left nothing that a finish could delete."""
 
 
-def finish(target: Undone) -> tuple[Phase, ...]:
+def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     """Return the phases of a finish, which check once more that the members agree and then delete the leftovers.
 
     Raises RefusedError if the run has not released its hosts yet.
     """
     masters = target.masters
     # One released master is enough: a master that was replaced after the run has no release marker and no claim.
-    if target.claims or not any(leftovers.released for leftovers in target.left.values()):
+    if target.claims or not any(leftovers.released for leftovers in target.leftovers.values()):
         raise target.refused("is still open", "resume")
     if target.plan.kind != "join":  # a join can be finished while other masters have yet to join
         _require_all_rejoined(target)
-    if not any(leftovers.paths for by_host in (target.left, *target.others.values()) for leftovers in by_host.values()):
+    if not any(
+        leftovers.paths
+        for by_host in (target.leftovers, *target.other_leftovers.values())
+        for leftovers in by_host.values()
+    ):
         raise NothingLeftError(f"run {target.plan.run} has nothing left to delete", suggest_command("runs"))
-    steps = tuple(step for master in masters for step in (*_removal_steps(target, master), release_step(master)))
+    steps = tuple(step for master in masters for step in (*_removal_steps(target, master), undo_release_step(master)))
     return (
-        claim_phase(target, masters, takes_over=False),
-        undo_phase(PhaseName.START, "prove again that all members agree", barrier=target.equal(masters, old=False)),
+        undo_claim_phase(target, masters, takes_over=False),
+        undo_phase(
+            PhaseName.START,
+            "prove again that all members agree",
+            barrier=target.agreement_probe(masters, on_old_data=False),
+        ),
         undo_phase(PhaseName.RELEASE, "delete what the run left, and release the hosts", steps, destructive=True),
     )
 
 
-def _require_all_rejoined(target: Undone) -> None:
+def _require_all_rejoined(target: UndoTarget) -> None:
     """Raise RefusedError unless every left-out master has rejoined the restored cluster."""
-    cluster_ids = {master.view.member.live.cluster_id for master in target.masters if master.view.member.live}
+    cluster_ids = {master.facts.member.live.cluster_id for master in target.masters if master.facts.member.live}
     for host in target.inventory.left_out:
-        live = target.views[host.name].member.live if host.name in target.views else None
+        live = target.facts_by_host[host.name].member.live if host.name in target.facts_by_host else None
         if live is None or not live.has_quorum or {live.cluster_id} != cluster_ids:
             raise RefusedError(
                 f"{host.name} was left out, and has not rejoined the restored cluster; let it join, then finish",
@@ -59,21 +67,32 @@ def _require_all_rejoined(target: Undone) -> None:
             )
 
 
-def _removal_steps(target: Undone, master: Master) -> Iterable[Step]:
+def _removal_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
     """Yield one step for each path to delete, with the path's size in its title."""
     numbers = count(1)
-    for run, by_host in {target.plan.run: target.left, **target.others}.items():
+    for run, by_host in {target.plan.run: target.leftovers, **target.other_leftovers}.items():
         leftovers, in_run = by_host[master.name], replace(master, run=run)
         is_whole = leftovers.kept == "whole"
         for path, size_bytes in leftovers.paths:
             title = f"delete {path} ({format_size(size_bytes)})"
-            if is_whole and path == in_run.kept:
-                name = part_of(StepName.RELEASE_UNKEEP, run) if run in target.others else StepName.RELEASE_UNKEEP
+            if is_whole and path == in_run.kept_path:
+                name = (
+                    step_name_with_part(StepName.RELEASE_UNKEEP, run)
+                    if run in target.other_leftovers
+                    else StepName.RELEASE_UNKEEP
+                )
                 yield _delete_old_data_step(name, in_run, title)
-            elif not (is_whole and path == in_run.kept_wal):  # the old WAL is deleted together with the old data
-                yield removal_step(run, master, part_of(StepName.RELEASE_REMOVE, str(next(numbers))), title, path)
+            elif not (is_whole and path == in_run.kept_wal_path):  # the old WAL is deleted together with the old data
+                yield removal_step(
+                    run, master, step_name_with_part(StepName.RELEASE_REMOVE, str(next(numbers))), title, path
+                )
 
 
 def _delete_old_data_step(name: str, master: Master, title: str) -> Step:
-    values = {"member": master.etcd.member_path, "kept": master.kept, "undone": master.run, "kept_wal": master.kept_wal}
+    values = {
+        "member": master.etcd.member_path,
+        "kept": master.kept_path,
+        "undone": master.run,
+        "kept_wal": master.kept_wal_path,
+    }
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)

@@ -13,28 +13,28 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Phase, Probe, Step
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.api import ApiStart
+from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import ApiHost, Master
-from orchestrator.core.plans.services import release_order, start_member
-from orchestrator.core.plans.steps import all_of, is_ours, one, script_step
-from orchestrator.core.plans.undo.target import Undone
-from orchestrator.core.plans.volumes import Occasion, hook_note, hook_steps, pause_step
+from orchestrator.core.plans.services import release_order, start_member_steps
+from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
+from orchestrator.core.plans.undo.target import UndoTarget
+from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step
 from orchestrator.errors import RefusedError, suggest_retry
 
-PUT_BACK = "put the old data back, if the run has set it aside"
+PUT_BACK_TITLE = "put the old data back, if the run has set it aside"
 
 
-def refuse_way_back(target: Undone) -> None:
+def refuse_left_out_with_data(target: UndoTarget) -> None:
     """Raise RefusedError if a left-out master is reachable and has etcd data.
 
     That data may be restored, or scheduled to be restored. If it met old data with the same cluster id, it would
     corrupt the cluster.
     """
     for host in target.inventory.left_out:
-        facts = target.views.get(host.name)
+        facts = target.facts_by_host.get(host.name)
         if facts and (facts.member.live or facts.volume.members_on_disk):
             raise RefusedError(
                 f"{host.name} was left out, but has etcd data again: it would corrupt the old data of the others; "
@@ -46,7 +46,7 @@ def refuse_way_back(target: Undone) -> None:
 # --- phases -----------------------------------------------------------------------------------------------
 
 
-def claim_phase(target: Undone, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
+def undo_claim_phase(target: UndoTarget, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
     """Return the phase that claims the masters, in the same order on every laptop."""
     ordered = sorted(masters, key=lambda master: master.name)
     title = f"take over the hosts from run {target.plan.run}, so that it can do nothing more"
@@ -59,20 +59,20 @@ def claim_phase(target: Undone, masters: Sequence[Master], *, takes_over: bool =
         title if takes_over else "claim the hosts",
         steps,
         order=Order.SEQUENCE,
-        barrier=all_of(ordered, is_ours),
+        barrier=probe_all(ordered, claim_query),
     )
 
 
-def volumes_phase(target: Undone, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
+def undo_volumes_phase(target: UndoTarget, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
     """Return the phase in which a hook or the operator reverts the persistent volumes, if the run changed them."""
     policy = target.plan.inventory.policies.volumes
-    hooked = [master for master in target.masters if target.has_begun(StepName.VOLUMES_HOOK, master.name)]
+    hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
     title = "put the persistent volumes back to their state before the run"
     if hooked and isinstance(policy, VolumesHook) and policy.undo and target.plan.snapshot:
-        context = Occasion(kind, target.run, target.inventory.cluster, target.plan.snapshot, target.plan.run)
+        context = HookContext(kind, target.run, target.inventory.cluster, target.plan.snapshot, target.plan.run)
         steps = hook_steps(StepName.VOLUMES_UNDO, policy.undo, policy, hooked, target.masters, context)
         return (undo_phase(PhaseName.VOLUMES, title, steps, requires=held, note=hook_note(steps)),)
-    if not hooked and not target.pause_answered:
+    if not hooked and not target.volumes_confirmed:
         return ()
     question = "That run restored the persistent volumes. Return them to their state before the run. Done?"
     pause = pause_step(
@@ -81,39 +81,39 @@ def volumes_phase(target: Undone, kind: str, held: Probe | None = None) -> tuple
     return (undo_phase(PhaseName.VOLUMES, title, [pause], requires=held),)
 
 
-def api_phase(target: Undone, masters: Sequence[Master]) -> tuple[Phase, ...]:
+def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase, ...]:
     """Return the api phase of an undo, or nothing if there is nothing to start or to wait for.
 
     ``masters`` are already running. The phase starts all other masters, and then the API servers and controllers that d
     o not start with etcd. If the cluster can serve, it waits for the API servers on ``masters`` and on the API hosts.
     """
-    api = ApiStart(target.distro, target.run, _manifests_moved_by(target))
-    can_serve = target.plan.had_quorum or target.begun(PhaseName.START)
+    api = ApiStartPlanner(target.distro, target.run, _manifests_moved_by(target))
+    can_serve = target.plan.had_quorum or target.has_phase_started(PhaseName.START)
     awaited: tuple[Master | ApiHost, ...] = (*masters, *target.api_hosts) if can_serve else ()
     steps: list[Step] = []
     for machine in target.machines:
         if isinstance(machine, Master) and machine not in masters:
-            steps += start_steps(target, machine, target.returned, phase=PhaseName.API)
-        steps += api.steps(machine, waits=machine in awaited)
+            steps += start_steps(target, machine, target.rolled_back_query, phase=PhaseName.API)
+        steps += api.steps(machine, wait_for_ready=machine in awaited)
     barrier = api.barrier(awaited)
     if not steps and not barrier:
         return ()
     changes = {"steps": tuple(steps), "barrier": barrier, "destructive": False}
-    return (target.again()[PhaseName.API].model_copy(update=changes),)
+    return (target.restore_phases()[PhaseName.API].model_copy(update=changes),)
 
 
-def _manifests_moved_by(target: Undone) -> str:
+def _manifests_moved_by(target: UndoTarget) -> str:
     """Return the id of the run that has moved the static pods' manifests. A rollback moves them itself."""
-    return target.run if target.begun(PhaseName.START) else target.plan.run
+    return target.run if target.has_phase_started(PhaseName.START) else target.plan.run
 
 
 def start_steps(
-    target: Undone,
+    target: UndoTarget,
     master: Master,
     ready: Callable[[Master], Script],
     *,
     phase: PhaseName = PhaseName.START,
-    hold_of: str = "",
+    held_by: str = "",
 ) -> Iterable[Step]:
     """Yield the steps that start one master.
 
@@ -124,25 +124,27 @@ def start_steps(
         StepName(f"{phase}.lift"),
         master,
         "lift the hold",
-        {"undone": hold_of},
-        requires=one(master, ready(master)),
+        {"undone": held_by},
+        requires=probe_one(master, ready(master)),
         rerunnable=True,
     )
     start = Step(
         id=f"{StepName(f'{phase}.services')}/{master.name}",
         host=master.name,
         title="start the services",
-        act=target.distro.start(master.host, master.view),
+        act=target.distro.start_etcd(master.host, master.facts),
         rerunnable=True,
     )
-    yield from start_member(start, master, target.distro.admit(master.host, master.view, _manifests_moved_by(target)))
+    yield from start_member_steps(
+        start, master, target.distro.restore_etcd_manifest(master.host, master.facts, _manifests_moved_by(target))
+    )
     if target.order is Order.STAGGERED and phase is PhaseName.START:
         title = "let the next master start once this one responds on its peer port"
         yield script_step(StepName.START_ANSWERS, master, title, peer_values(master.etcd), rerunnable=True)
 
 
-def release_phase(
-    target: Undone, hosts_with_entries: Sequence[str], removals: Callable[[Master], Iterable[Step]], *, held: bool
+def undo_release_phase(
+    target: UndoTarget, hosts_with_entries: Sequence[str], removals: Callable[[Master], Iterable[Step]], *, held: bool
 ) -> Phase:
     """Return the phase that cleans up and releases the hosts.
 
@@ -152,7 +154,7 @@ def release_phase(
         removals: A function that returns further cleanup steps for a master.
         held: Whether the hold's systemd drop-ins must be removed.
     """
-    steps = [step for host in target.api_hosts if held for step in target.services.let_go(host)]
+    steps = [step for host in target.api_hosts if held for step in target.services.unhold_steps(host)]
     for master in target.masters:
         if master.name in hosts_with_entries:
             hosts = master.host.paths.hosts
@@ -165,33 +167,33 @@ def release_phase(
                     rerunnable=True,
                 )
             )
-        steps += target.services.let_go(master) if held else ()
-        steps += [*removals(master), release_step(master)]
+        steps += target.services.unhold_steps(master) if held else ()
+        steps += [*removals(master), undo_release_step(master)]
     return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(target.api_hosts))
 
 
-def unplace_step(target: Undone, master: Master) -> Step:
+def revert_renames_step(target: UndoTarget, master: Master) -> Step:
     """Return the step that reverses the renames of a manual restore, on a master that the restore never started."""
-    original = target.before(master)
+    original = target.in_target_run(master)
     values = {
         "member": master.etcd.member_path,
-        "kept": original.kept,
+        "kept": original.kept_path,
         "undone": target.plan.run,
-        "staged": original.staged,
+        "staged": original.staged_path,
         "wal": master.etcd.wal_dir,
-        "kept_wal": original.kept_wal,
-        "staged_wal": original.staged_wal,
+        "kept_wal": original.kept_wal_path,
+        "staged_wal": original.staged_wal_path,
     }
-    return script_step(StepName.COMMIT_UNPLACE, master, PUT_BACK, values, rerunnable=True)
+    return script_step(StepName.COMMIT_UNPLACE, master, PUT_BACK_TITLE, values, rerunnable=True)
 
 
 def removal_step(owner_run: str, master: Master, name: str, title: str, *paths: str) -> Step:
     """Return the step that deletes ``paths``, which the run ``owner_run`` created."""
-    values: Values = {"undone": owner_run, "paths": paths}
+    values: ScriptValues = {"undone": owner_run, "paths": paths}
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)
 
 
-def release_step(master: Master) -> Step:
+def undo_release_step(master: Master) -> Step:
     """Return the step with which an undo releases a host.
 
     Its name differs from that of a restore's release step, which also runs if the claim phase fails. An undo that fails

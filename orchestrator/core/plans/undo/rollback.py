@@ -8,44 +8,44 @@ from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
-from orchestrator.core.plans.steps import all_of, script_step
+from orchestrator.core.plans.steps import probe_all, script_step
 from orchestrator.core.plans.undo.phases import (
-    api_phase,
-    claim_phase,
-    refuse_way_back,
-    release_phase,
+    refuse_left_out_with_data,
+    revert_renames_step,
     start_steps,
+    undo_api_phase,
+    undo_claim_phase,
     undo_phase,
-    unplace_step,
-    volumes_phase,
+    undo_release_phase,
+    undo_volumes_phase,
 )
-from orchestrator.core.plans.undo.target import Undone
-from orchestrator.core.plans.workers import Workers, for_rollback, outlives
+from orchestrator.core.plans.undo.target import UndoTarget
+from orchestrator.core.plans.workers import WorkerRestartPlanner, containers_outlive_run, with_rollback_restart
 from orchestrator.core.text import join_names
 from orchestrator.errors import RefusedError, suggest_command
 
 
-def rollback(target: Undone) -> tuple[Phase, ...]:
+def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
     """Return the phases of a rollback, which stop all masters, put the old data back and start them again.
 
     Raises RefusedError if the run has not reached its point of no return, or if the old data is missing.
     """
-    if not target.begun(PhaseName.START):
+    if not target.has_phase_started(PhaseName.START):
         raise target.refused("has not reached its point of no return: there is nothing to roll back", "abort")
-    refuse_way_back(target)
+    refuse_left_out_with_data(target)
     _require_old_quorum(target)
-    restore_phases = target.again()
+    restore_phases = target.restore_phases()
     return (
-        claim_phase(target, target.masters),
+        undo_claim_phase(target, target.masters),
         restore_phases[PhaseName.STOP],
         restore_phases[PhaseName.DOWN],
         _verify_old_data_phase(target, held=restore_phases[PhaseName.KEEP].requires),
         _swap_phase(target, held=restore_phases[PhaseName.COMMIT].requires),
-        *volumes_phase(target, "rollback", restore_phases[PhaseName.COMMIT].requires),
+        *undo_volumes_phase(target, "rollback", restore_phases[PhaseName.COMMIT].requires),
         _start_phase(target),
-        *api_phase(target, target.with_data),
+        *undo_api_phase(target, target.masters_with_data),
         _workers_phase(target),
-        release_phase(target, target.hosts_of(StepName.RELEASE_HOSTS), lambda _: (), held=True),
+        undo_release_phase(target, target.hosts_with_step(StepName.RELEASE_HOSTS), lambda _: (), held=True),
     )
 
 
@@ -66,68 +66,81 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
         yield block("superseded", "", problem, remedy, can_override=True)
 
 
-def _require_old_quorum(target: Undone) -> None:
+def _require_old_quorum(target: UndoTarget) -> None:
     """Raise RefusedError if old data is missing, or if a quorum would need masters that had no data before the run.
 
     Lost masters alone do not prevent a rollback. It returns the remaining masters to their state before the run, and
     releases them for a new restore.
     """
     target.require_old_data(is_set_aside=True)
-    if target.without_data and len(target.with_data) <= (len(target.masters) + len(target.inventory.left_out)) // 2:
-        empty = [master.name for master in target.without_data]
+    if (
+        target.masters_without_data
+        and len(target.masters_with_data) <= (len(target.masters) + len(target.inventory.left_out)) // 2
+    ):
+        empty = [master.name for master in target.masters_without_data]
         names = join_names(empty + [host.name for host in target.inventory.left_out])
         raise RefusedError(
             f"no old data on {names}: the other masters are not a quorum; restore a snapshot", suggest_command("status")
         )
 
 
-def _verify_old_data_phase(target: Undone, *, held: Probe | None) -> Phase:
-    barrier = all_of((master for master in target.with_data if not target.is_behind(master)), target.unchanged)
+def _verify_old_data_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
+    barrier = probe_all(
+        (master for master in target.masters_with_data if not target.is_behind(master)), target.unchanged_query
+    )
     return undo_phase(PhaseName.KEEP, "prove that the kept old data is unchanged", requires=held, barrier=barrier)
 
 
-def _swap_phase(target: Undone, *, held: Probe | None) -> Phase:
-    barrier = target.services.still_down(target.machines, all_of(target.masters, target.returned))
-    steps = ((unplace_step if target.is_behind(master) else _swap_step)(target, master) for master in target.masters)
+def _swap_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
+    barrier = target.services.still_down_probe(target.machines, probe_all(target.masters, target.rolled_back_query))
+    steps = (
+        (revert_renames_step if target.is_behind(master) else _swap_step)(target, master) for master in target.masters
+    )
     return undo_phase(PhaseName.COMMIT, "put the old data back", steps, requires=held, barrier=barrier)
 
 
-def _swap_step(target: Undone, master: Master) -> Step:
-    kept = target.before(master).kept
-    had_data = target.left[master.name].kept == "whole"
+def _swap_step(target: UndoTarget, master: Master) -> Step:
+    kept = target.in_target_run(master).kept_path
+    had_data = target.leftovers[master.name].kept == "whole"
     description = f"put {kept} back" if had_data else "leave the volume empty, as before"
     return script_step(
         StepName.COMMIT_SWAP,
         master,
-        f"{description}; move the current data to {master.kept}",
+        f"{description}; move the current data to {master.kept_path}",
         {
             "data": master.etcd.data,
             "member": master.etcd.member_path,
             "kept": kept,
-            "aside": master.kept,
+            "aside": master.kept_path,
             "undone": target.plan.run,
             "wal": master.etcd.wal_dir,
-            "kept_wal": target.before(master).kept_wal,
-            "aside_wal": master.kept_wal,
+            "kept_wal": target.in_target_run(master).kept_wal_path,
+            "aside_wal": master.kept_wal_path,
         },
         rerunnable=True,
     )
 
 
-def _workers_phase(target: Undone) -> Phase:
-    inventory = for_rollback(target.inventory)
-    return Workers(
-        inventory, target.views, target.distro, target.run, with_masters=outlives(inventory, target.distro)
+def _workers_phase(target: UndoTarget) -> Phase:
+    inventory = with_rollback_restart(target.inventory)
+    return WorkerRestartPlanner(
+        inventory,
+        target.facts_by_host,
+        target.distro,
+        target.run,
+        with_masters=containers_outlive_run(inventory, target.distro),
     ).phase()
 
 
-def _start_phase(target: Undone) -> Phase:
+def _start_phase(target: UndoTarget) -> Phase:
     """Return the phase that starts etcd on the masters that have old data.
 
     A master without old data starts only after the others have a quorum. If it started with them, it could vote without
     having the entries that it once acknowledged.
     """
-    masters = target.with_data
-    steps = (step for master in masters for step in start_steps(target, master, target.returned))
+    masters = target.masters_with_data
+    steps = (step for master in masters for step in start_steps(target, master, target.rolled_back_query))
     title = "start the masters on their old data, and prove that they agree"
-    return undo_phase(PhaseName.START, title, steps, order=target.order, barrier=target.equal(masters, old=True))
+    return undo_phase(
+        PhaseName.START, title, steps, order=target.order, barrier=target.agreement_probe(masters, on_old_data=True)
+    )

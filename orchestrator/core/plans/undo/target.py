@@ -13,13 +13,13 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe
-from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
-from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.plans.services import Services, start_order, units_of
-from orchestrator.core.plans.steps import equal, folder_of, look
-from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
-from orchestrator.core.runs.down import Down
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
+from orchestrator.core.plans.master import ApiHost, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
+from orchestrator.core.plans.steps import equal_data_probe, query_script, step_dir
+from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
+from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import RESTART_S
@@ -27,7 +27,7 @@ from orchestrator.errors import RefusedError, suggest_command, suggest_retry
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class RunLeftovers:
     """What a run has left on one master.
 
     Attributes:
@@ -44,7 +44,7 @@ class Left:
 
 
 @dataclass(frozen=True, slots=True)
-class Undone:
+class UndoTarget:
     """A run that is to be undone or finished, with the state that its hosts report.
 
     Attributes:
@@ -61,26 +61,26 @@ class Undone:
 
     plan: Plan
     inventory: Inventory
-    views: Mapping[str, HostFacts]
+    facts_by_host: Mapping[str, HostFacts]
     distro: Distro
     run: str
     laptop: str
     records: Mapping[str, Sequence[ActionRecord]]
-    left: Mapping[str, Left]
+    leftovers: Mapping[str, RunLeftovers]
     claims: Mapping[str, Claim] = field(default_factory=dict)
     holds: Mapping[str, str] = field(default_factory=dict)
-    others: Mapping[str, Mapping[str, Left]] = field(default_factory=dict)
-    down: Down = field(default_factory=dict)
+    other_leftovers: Mapping[str, Mapping[str, RunLeftovers]] = field(default_factory=dict)
+    down: DownComponents = field(default_factory=dict)
 
     @property
     def masters(self) -> tuple[Master, ...]:
         """All masters, with the paths of the undo's own run."""
-        return masters_of(self.inventory, self.views, self.run)
+        return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
     def api_hosts(self) -> tuple[ApiHost, ...]:
         """The hosts that run an API server but no etcd member."""
-        return api_hosts_of(self.inventory, self.views)
+        return build_api_hosts(self.inventory, self.facts_by_host)
 
     @property
     def machines(self) -> tuple[Master | ApiHost, ...]:
@@ -88,31 +88,31 @@ class Undone:
         return (*self.masters, *self.api_hosts)
 
     @property
-    def services(self) -> Services:
+    def services(self) -> ServicePlanner:
         """The planner for stopping and holding services under the undo's run id."""
-        return Services(self.distro, self.run, self.inventory.policies.stop_timeout)
+        return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout)
 
     @property
-    def with_data(self) -> tuple[Master, ...]:
+    def masters_with_data(self) -> tuple[Master, ...]:
         """The masters that had data before the run."""
-        return tuple(master for master in self.masters if self.old_data(master) == "whole")
+        return tuple(master for master in self.masters if self.old_data_state(master) == "whole")
 
     @property
-    def without_data(self) -> tuple[Master, ...]:
+    def masters_without_data(self) -> tuple[Master, ...]:
         """The masters that had no data before the run."""
-        return tuple(master for master in self.masters if self.old_data(master) == "none")
+        return tuple(master for master in self.masters if self.old_data_state(master) == "none")
 
-    def old_data(self, master: Master) -> str:
+    def old_data_state(self, master: Master) -> str:
         """Return `whole` if the master's old data exists, `none` if it never had any, or empty if the data is gone."""
-        leftovers = self.left[master.name]
+        leftovers = self.leftovers[master.name]
         if not self.is_behind(master):
             return leftovers.kept
-        original, paths = self.before(master), dict(leftovers.paths)
-        is_aside = original.kept in paths  # the step that moves the data aside was interrupted after the move
-        if is_aside or master.etcd.member_path in master.view.volume.members_on_disk:
+        original, paths = self.in_target_run(master), dict(leftovers.paths)
+        is_aside = original.kept_path in paths  # the step that moves the data aside was interrupted after the move
+        if is_aside or master.etcd.member_path in master.facts.volume.members_on_disk:
             return "whole"
         was_running = any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name)
-        is_mounted = original.staged in paths
+        is_mounted = original.staged_path in paths
         return "none" if is_mounted and not was_running else ""
 
     def require_old_data(self, *, is_set_aside: bool) -> None:
@@ -123,13 +123,14 @@ class Undone:
         location.
         """
         for master in self.masters:
-            if is_set_aside and not self.old_data(master):
+            if is_set_aside and not self.old_data_state(master):
                 raise RefusedError(
-                    f"{master.name}: the old data of run {self.plan.run} is missing from {self.before(master).kept}; "
+                    f"{master.name}: the old data of run {self.plan.run} is missing from "
+                    f"{self.in_target_run(master).kept_path}; "
                     "mount its disk, put it back there, or restore a snapshot",
                     suggest_command("status"),
                 )
-            if not is_set_aside and self.left[master.name].is_missing:
+            if not is_set_aside and self.leftovers[master.name].is_missing:
                 raise RefusedError(
                     f"{master.name}: the old data has disappeared from {master.etcd.data}: mount its disk. "
                     f"If the disk is lost, add --without {master.name}, "
@@ -139,7 +140,7 @@ class Undone:
 
     def is_behind(self, master: Master) -> bool:
         """Return whether the run continued without this master before its old data was set aside."""
-        is_kept = self.left[master.name].kept or self.has_begun(StepName.COMMIT_PLACE, master.name)
+        is_kept = self.leftovers[master.name].kept or self.has_step_started(StepName.COMMIT_PLACE, master.name)
         return not is_kept and master.name in late_masters(self.plan, self.records)
 
     @property
@@ -148,7 +149,7 @@ class Undone:
         return start_order(self.masters)
 
     @property
-    def pause_answered(self) -> bool:
+    def volumes_confirmed(self) -> bool:
         """Whether the operator has confirmed, during the target run, that the persistent volumes were restored."""
         return any(
             record.step == StepName.VOLUMES_PAUSE and record.state is ActionState.ENDED
@@ -156,34 +157,36 @@ class Undone:
             for record in records
         )
 
-    def begun(self, phase: PhaseName) -> bool:
+    def has_phase_started(self, phase: PhaseName) -> bool:
         """Return whether any step of the phase has started on any host."""
         return any(
-            phase_of(record.step) is phase and record.state is not ActionState.WAITING
+            step_phase(record.step) is phase and record.state is not ActionState.WAITING
             for records in self.records.values()
             for record in records
         )
 
-    def has_begun(self, step: StepName, host: str) -> bool:
+    def has_step_started(self, step: StepName, host: str) -> bool:
         """Return whether the step has started on the host."""
         records = self.records.get(host, ())
         return any(step_name(record.step) is step and record.state is not ActionState.WAITING for record in records)
 
-    def hosts_of(self, name: StepName) -> tuple[str, ...]:
+    def hosts_with_step(self, name: StepName) -> tuple[str, ...]:
         """Return the hosts on which the target run's plan has a step with this name."""
         return tuple(step.host for phase in self.plan.phases for step in phase.steps if step.name == name)
 
-    def before(self, master: Master) -> Master:
+    def in_target_run(self, master: Master) -> Master:
         """Return the master with the paths of the target run instead of the paths of the undo."""
-        return Master(master.host, master.view, master.etcd, self.plan.run)
+        return Master(master.host, master.facts, master.etcd, self.plan.run)
 
-    def again(self) -> dict[PhaseName, Phase]:
+    def restore_phases(self) -> dict[PhaseName, Phase]:
         """Return the target run's restore phases from the stop phase on, replanned under the undo's run id."""
         plan, snapshot = self.plan, self.plan.snapshot
         assert snapshot is not None
-        strategy = strategy_of(plan.strategy, snapshot, self.masters, self.distro, self.run, plan.tool, bump=plan.bump)
-        restore = Restore(self.inventory, self.views, self.distro, strategy, self.run, self.laptop)
-        return {phase.name: phase for phase in restore.from_stop()}
+        strategy = make_strategy(
+            plan.strategy, snapshot, self.masters, self.distro, self.run, plan.tool, bump=plan.bump
+        )
+        restore = RestorePlanner(self.inventory, self.facts_by_host, self.distro, strategy, self.run, self.laptop)
+        return {phase.name: phase for phase in restore.phases_from_stop()}
 
     def refuse_if_it_took_over(self) -> None:
         """Raise RefusedError if the target run took over from a run that had stopped services.
@@ -200,51 +203,53 @@ class Undone:
 
     # --- queries --------------------------------------------------------------------------------------
 
-    def unstarted(self, master: Master) -> Script:
+    def unstarted_query(self, master: Master) -> Script:
         """Return the query that checks that the target run has started nothing on the master."""
-        values = {"run": self.plan.run, "starts": folder_of(master, self.plan.run, "start.")}
-        return look("commit/is_unstarted.sh", values, "that run has started nothing")
+        values = {"run": self.plan.run, "starts": step_dir(master, self.plan.run, "start.")}
+        return query_script("commit/is_unstarted.sh", values, "that run has started nothing")
 
-    def untouched(self, master: Master) -> Script:
+    def untouched_query(self, master: Master) -> Script:
         """Return the query that checks that the old data is in place, and that no restore has replaced it or will."""
-        kept = self.before(master).kept
+        kept = self.in_target_run(master).kept_path
         values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
         if self.plan.strategy == "manual":
             question = "the old data is in its place, and none of the restored data is"
-            return look("commit/is_unplaced.sh", values, question)
+            return query_script("commit/is_unplaced.sh", values, question)
         question = "the old data is in its place, and nothing is scheduled for the next start"
-        return look("commit/is_untouched.sh", values | {"data": master.etcd.data}, question)
+        return query_script("commit/is_untouched.sh", values | {"data": master.etcd.data}, question)
 
-    def unchanged(self, master: Master) -> Script:
+    def unchanged_query(self, master: Master) -> Script:
         """Return the query that checks that the old data has not changed since it was set aside."""
-        original = self.before(master)
+        original = self.in_target_run(master)
         run_values = {"state": master.state, "run": self.plan.run}
-        values = run_values | {"kept": original.kept, "kept_wal": original.kept_wal}
+        values = run_values | {"kept": original.kept_path, "kept_wal": original.kept_wal_path}
         question = "the kept old data is, file by file, what the run kept"
-        return look("keep/is_unchanged.sh", values, question, timeouts.HASH_S)
+        return query_script("keep/is_unchanged.sh", values, question, timeouts.HASH_S)
 
-    def returned(self, master: Master) -> Script:
+    def rolled_back_query(self, master: Master) -> Script:
         """Return the query that checks that the rollback has put the old data back."""
         if self.is_behind(master):
-            return self.untouched(master)
+            return self.untouched_query(master)
         run_values = {"state": master.state, "run": self.run}
         values = run_values | {"data": master.etcd.data, "member": master.etcd.member_path}
-        return look("commit/is_returned.sh", values, "the old data is back in its place, and nothing is scheduled")
+        return query_script(
+            "commit/is_returned.sh", values, "the old data is back in its place, and nothing is scheduled"
+        )
 
-    def running(self, master: Master) -> Script:
+    def running_query(self, master: Master) -> Script:
         """Return the query that checks that all of the master's installed services are running."""
-        units = (unit for unit in units_of(self.distro, master.host) if unit.endswith(".service"))
-        present = tuple(unit for unit in units if master.view.machine.units.get(unit, "not-found") != "not-found")
-        return look("start/is_running.sh", {"units": present}, "every unit runs")
+        units = (unit for unit in managed_units(self.distro, master.host) if unit.endswith(".service"))
+        present = tuple(unit for unit in units if master.facts.machine.units.get(unit, "not-found") != "not-found")
+        return query_script("start/is_running.sh", {"units": present}, "every unit runs")
 
-    def equal(self, masters: Sequence[Master], *, old: bool) -> Probe:
+    def agreement_probe(self, masters: Sequence[Master], *, on_old_data: bool) -> Probe:
         """Return the probe that checks that the members agree.
 
         With ``on_old_data``, the members must also have the cluster id from before the run, if that id is known.
         """
         old_ids = {fact.cluster_id for fact in self.plan.facts if fact.cluster_id}
-        expect = {"cluster_id": old_ids.pop()} if old and len(old_ids) == 1 else {}
-        return equal(masters, expect, serving=not old)
+        expect = {"cluster_id": old_ids.pop()} if on_old_data and len(old_ids) == 1 else {}
+        return equal_data_probe(masters, expect, serving=not on_old_data)
 
 
 def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dict[str, HostFacts]:
@@ -261,14 +266,18 @@ def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dic
     return updated
 
 
-def lost_by_undo(kind: str, target: Undone) -> tuple[str, ...]:
+def describe_undo_loss(kind: str, target: UndoTarget) -> tuple[str, ...]:
     """Describe what the cluster or the operator loses through this kind of undo."""
     run, restored = target.plan.run, target.plan.restored
     if kind == "finish" and target.plan.kind == "join":
         return ("the data of the failed member; the member that replaced it is proven first",)
     if kind == "finish":
         names = join_names(
-            [name for name, by_host in target.others.items() if any(leftovers.paths for leftovers in by_host.values())]
+            [
+                name
+                for name, by_host in target.other_leftovers.items()
+                if any(leftovers.paths for leftovers in by_host.values())
+            ]
         )
         others = (f"the files and kept data of earlier runs that were undone or replaced: {names}",) if names else ()
         if target.plan.is_undo:
@@ -276,22 +285,22 @@ def lost_by_undo(kind: str, target: Undone) -> tuple[str, ...]:
         return (f"the rollback: without the deleted data, run {run} can no longer be rolled back", *others)
     if kind != "rollback" or restored is None:
         return ()
-    newest = max((facts.member.revision for facts in target.views.values()), default=0)
+    newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
     since = f": {newest - restored.revision} revisions" if newest > restored.revision else ""
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
         _revision_warning(target, newest or restored.revision),
         "not undone: what controllers have done outside etcd since, such as volumes and load balancers",
     ]
-    if empty := join_names([master.name for master in target.without_data]):
+    if empty := join_names([master.name for master in target.masters_without_data]):
         texts.append(
             f"{empty} had no old data, and gets an empty volume: it is started once the others have a quorum, but "
             "rejoins only with `orchestrator join`"
         )
-    return (*texts, *never_start(target.inventory, "aided"))  # the old cluster would accept its old members again
+    return (*texts, *left_out_warnings(target.inventory, "aided"))  # the old cluster would accept its old members again
 
 
-def _revision_warning(target: Undone, newest: int) -> str:
+def _revision_warning(target: UndoTarget, newest: int) -> str:
     """Return the warning that revisions go back.
 
     A rollback puts etcd's files back unchanged, and only a new restore could bump their revision.
@@ -304,13 +313,13 @@ def _revision_warning(target: Undone, newest: int) -> str:
     return f"{back}: {restarts}; restart whatever else watches the cluster, or it misses changes"
 
 
-def seconds(kind: str, target: Undone) -> Estimate:
+def estimate_undo(kind: str, target: UndoTarget) -> Estimate:
     """Estimate the duration of an undo.
 
     An undo uploads and copies nothing. A rollback reads the old data if the restore has copied it.
     """
     if kind == "rollback" and target.plan.snapshot:
-        restore = estimate(target.inventory, target.plan.snapshot, target.views, target.plan.strategy)
+        restore = estimate_restore(target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy)
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
         return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s)
     outage_s = RESTART_S if kind == "abort" and target.holds else 0

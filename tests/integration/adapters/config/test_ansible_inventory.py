@@ -14,7 +14,7 @@ from orchestrator.adapters.config import ansible_files
 from orchestrator.adapters.config.drafts import read_ansible
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.core.inventory.ansible import draft_of
+from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.distros.installers import guess_from_ansible
@@ -123,14 +123,14 @@ def write_files(directory: Path, files: dict[str, str]) -> Path:
 @pytest.mark.parametrize("files", CASES.values(), ids=CASES)
 def test_fallback_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> None:
     file = write_files(tmp_path, files)
-    text, listed = files[file.name], ansible_files.listed_by_ansible(file)
+    text, listed = files[file.name], ansible_files.run_ansible_inventory(file)
     assert listed
     from_ansible, from_fallback = read_groups("", listed), read_groups(text, read_yaml(text, as_ansible=True).data)
     assert ansible_files.add_variable_files(from_fallback, tmp_path) == []
     for name in from_ansible.groups.keys() - {"all", "ungrouped"}:
         assert from_fallback.members(name) == from_ansible.members(name)
     assert from_fallback.hosts.keys() == from_ansible.hosts.keys()
-    assert draft_of(from_fallback, "", "kubeadm") == draft_of(from_ansible, "", "kubeadm")
+    assert draft_from_ansible(from_fallback, "", "kubeadm") == draft_from_ansible(from_ansible, "", "kubeadm")
     assert guess_from_ansible(from_fallback) == guess_from_ansible(from_ansible)
 
 
@@ -140,7 +140,7 @@ def test_fallback_is_used_when_ansible_fails(tmp_path: Path) -> None:
         "group_vars/all": "$ANSIBLE_VAULT;1.1;AES256\n6162\n",
         "host_vars/m1": "ansible_host: a",
     }
-    draft, _ = read_ansible(write_files(tmp_path, files), files["hosts"], "", ask_ansible=True)
+    draft, _ = read_ansible(write_files(tmp_path, files), files["hosts"], "", use_ansible_inventory=True)
     assert draft.masters == (DraftHost("m1", "a"),)
     assert "ansible-inventory failed" in draft.left_out[0]
     assert draft.left_out[1] == f"{tmp_path}/group_vars/all: encrypted with ansible-vault"

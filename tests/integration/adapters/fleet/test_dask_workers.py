@@ -14,7 +14,7 @@ from distributed.protocol import dumps, loads, to_serialize
 from distributed.protocol import pickle as of_dask
 from distributed.protocol.serialize import ToPickle
 
-from orchestrator.adapters.fleet.dask_workers import EventlessClient, load_bytes, restrict_unpickling
+from orchestrator.adapters.fleet.dask_workers import EventlessClient, restrict_unpickling, restricted_loads
 
 
 class Trap:
@@ -28,7 +28,7 @@ class Trap:
 def test_objects_are_refused(wrap: Callable[[Trap], object], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     sent = dumps({"answer": wrap(Trap())})
-    monkeypatch.setattr(of_dask, "loads", load_bytes)
+    monkeypatch.setattr(of_dask, "loads", restricted_loads)
     with pytest.raises(TypeError, match=r"refused to load posix\.mkdir"):
         loads(sent)
     assert list(tmp_path.iterdir()) == []
@@ -36,7 +36,7 @@ def test_objects_are_refused(wrap: Callable[[Trap], object], tmp_path: Path, mon
 
 def test_errors_arrive_as_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
     sent = dumps({"exception": to_serialize(b"KilledWorker")})
-    monkeypatch.setattr(of_dask, "loads", load_bytes)
+    monkeypatch.setattr(of_dask, "loads", restricted_loads)
     assert loads(sent) == {"exception": b"KilledWorker"}
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.runs.local_command import NOT_STARTED, run_program
+from orchestrator.adapters.runs.local_command import NOT_STARTED_EXIT_CODE, run_local_command
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 
 
@@ -23,7 +23,7 @@ def log(tmp_path: Path) -> Path:
 async def run_shell(
     script: str, log: Path, *, timeout_s: float = 20, env: dict[str, str] | None = None
 ) -> ActionOutcome:
-    return await run_program(
+    return await run_local_command(
         ("sh", "-c", script), {"PATH": os.environ["PATH"], **(env or {})}, timeout_s, log, SystemClock()
     )
 
@@ -49,8 +49,8 @@ async def test_failed_program_has_exit_code_and_log(log: Path) -> None:
 
 
 async def test_missing_executable_is_reported(log: Path) -> None:
-    outcome = await run_program(("/absent",), {}, 5, log, SystemClock())
-    assert (outcome.result, outcome.exit_code) == (ActionResult.FAILED, NOT_STARTED)
+    outcome = await run_local_command(("/absent",), {}, 5, log, SystemClock())
+    assert (outcome.result, outcome.exit_code) == (ActionResult.FAILED, NOT_STARTED_EXIT_CODE)
     assert "cannot start /absent: No such file or directory" in outcome.detail
 
 

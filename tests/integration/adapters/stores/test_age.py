@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores import age
-from orchestrator.adapters.stores.first_bytes import is_plain
-from orchestrator.adapters.stores.packed import decrypt, pack, packing_of, unpack
+from orchestrator.adapters.stores.codec import compress_and_encrypt, decrypt, make_codec_options, unpack
+from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.errors import UsageError
 from tests.support.age_keys import CORPUS, make_age_key
 
@@ -23,7 +23,7 @@ def key(tmp_path: Path) -> tuple[Path, str]:
 def make_encrypted_backup(directory: Path, *recipients: str) -> Path:
     part = directory / "backup.db.zst.age"
     part.write_bytes(CORPUS.read_bytes())
-    assert pack(part, packing_of("zstd", recipients)).ending == ".zst.age"
+    assert compress_and_encrypt(part, make_codec_options("zstd", recipients)).ending == ".zst.age"
     return part
 
 
@@ -33,7 +33,7 @@ def test_each_recipient_can_decrypt(key: tuple[Path, str], tmp_path: Path) -> No
     recipients = tmp_path / "recipients.txt"
     recipients.write_text(f"# the team\n\n{(tmp_path / 'id_ed25519.pub').read_text()}")
     file = make_encrypted_backup(tmp_path, key[1], str(recipients))
-    assert not is_plain(str(file))
+    assert not is_readable_in_place(str(file))
     for identity in (key[0], ssh_key):
         decrypt(file, tmp_path / "decrypted", identity, "x")
         unpack(tmp_path / "decrypted", tmp_path / "unpacked", "x")

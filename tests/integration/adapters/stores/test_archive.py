@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.archive import read_files, write_archive
-from orchestrator.core.backups.host_files import About, HostFile, Kind
+from orchestrator.adapters.stores.archive import read_host_archive, write_archive
+from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 
 LABEL = "system_u:object_r:etc_t:s0"
 FILES = (
-    HostFile("/etc/kubernetes", Kind.FOLDER, 0o750, 0, 7, "root", "lp", LABEL, 5),
-    HostFile("/etc/kubernetes/ca.key", Kind.FILE, 0o600, 998, 998, "etcd", "etcd", LABEL, 6, content=b"secret"),
-    HostFile("/etc/kubernetes/link", Kind.LINK, 0o777, target="ca.key"),
+    HostFile("/etc/kubernetes", FileKind.DIRECTORY, 0o750, 0, 7, "root", "lp", LABEL, 5),
+    HostFile("/etc/kubernetes/ca.key", FileKind.FILE, 0o600, 998, 998, "etcd", "etcd", LABEL, 6, content=b"secret"),
+    HostFile("/etc/kubernetes/link", FileKind.LINK, 0o777, target="ca.key"),
 )
-ABOUT = About(cluster="prod-1", taken_at_utc="2026-11-23T03:00:07Z", folders={}, shared_files={})
+ABOUT = ArchiveMetadata(cluster="prod-1", taken_at_utc="2026-11-23T03:00:07Z", folders={}, shared_files={})
 
 
 def single_entry_archive(name: str, kind: bytes, size: int = 0, **headers: str) -> bytes:
@@ -33,8 +33,8 @@ def single_entry_archive(name: str, kind: bytes, size: int = 0, **headers: str) 
 def test_each_host_has_directory_with_owner_mode_and_label(tmp_path: Path) -> None:
     archive = tmp_path / "archive.tar"
     archive.write_bytes(write_archive(ABOUT, {"master-1": FILES, "master-2": FILES[:1]}))
-    files_by_path = {file.path: file for file in read_files(archive.read_bytes())}
-    assert About.model_validate_json(files_by_path.pop("/archive.json").content) == ABOUT
+    files_by_path = {file.path: file for file in read_host_archive(archive.read_bytes())}
+    assert ArchiveMetadata.model_validate_json(files_by_path.pop("/archive.json").content) == ABOUT
     assert [
         (path, file.mode, file.uid, file.gid, file.user, file.label, file.content, file.target)
         for path, file in files_by_path.items()
@@ -60,16 +60,16 @@ def test_hard_link_becomes_copy(tmp_path: Path) -> None:
     (tmp_path / "a").write_text("text")
     (tmp_path / "b").hardlink_to(tmp_path / "a")
     archive = subprocess.run(["tar", "-cf-", "-C", tmp_path, "a", "b"], capture_output=True, check=True).stdout
-    assert [(file.path, file.kind, file.content) for file in read_files(archive)] == [
-        ("/a", Kind.FILE, b"text"),
-        ("/b", Kind.FILE, b"text"),
+    assert [(file.path, file.kind, file.content) for file in read_host_archive(archive)] == [
+        ("/a", FileKind.FILE, b"text"),
+        ("/b", FileKind.FILE, b"text"),
     ]
 
 
 @pytest.mark.parametrize("kind", [tarfile.CHRTYPE, tarfile.BLKTYPE, tarfile.FIFOTYPE])
 def test_device_is_refused(kind: bytes) -> None:
     with pytest.raises(ValueError, match="neither a file nor a folder nor a link"):
-        read_files(single_entry_archive("etc/kubernetes/disk", kind))
+        read_host_archive(single_entry_archive("etc/kubernetes/disk", kind))
 
 
 def test_many_hard_links_to_large_file_are_refused(tmp_path: Path) -> None:
@@ -77,7 +77,7 @@ def test_many_hard_links_to_large_file_are_refused(tmp_path: Path) -> None:
     for number in range(1, 9):
         (tmp_path / str(number)).hardlink_to(tmp_path / "0")
     with pytest.raises(ValueError, match="more than twice its size"):
-        read_files(subprocess.run(["tar", "-cf-", "-C", tmp_path, "."], capture_output=True, check=True).stdout)
+        read_host_archive(subprocess.run(["tar", "-cf-", "-C", tmp_path, "."], capture_output=True, check=True).stdout)
 
 
 def test_file_that_is_larger_than_its_archive_is_refused() -> None:
@@ -89,10 +89,10 @@ def test_file_that_is_larger_than_its_archive_is_refused() -> None:
         "GNU.sparse.realsize": str(1 << 40),
     }
     with pytest.raises(ValueError, match="archive"):
-        read_files(single_entry_archive("etc/x", tarfile.REGTYPE, 512, **sparse_headers))
+        read_host_archive(single_entry_archive("etc/x", tarfile.REGTYPE, 512, **sparse_headers))
 
 
 @pytest.mark.parametrize("cut", [100, 700])
 def test_truncated_archive_is_refused(cut: int) -> None:
     with pytest.raises(ValueError, match="damaged archive"):
-        read_files(write_archive(ABOUT, {"master-1": FILES})[:cut])
+        read_host_archive(write_archive(ABOUT, {"master-1": FILES})[:cut])

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores import packed
-from orchestrator.adapters.stores.first_bytes import is_plain
-from orchestrator.adapters.stores.packed import pack, packing_of, unpack
+from orchestrator.adapters.stores import codec
+from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options, unpack
+from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.adapters.zstandard import zstd
 from orchestrator.errors import UsageError
 
@@ -82,7 +82,7 @@ def compressors() -> dict[str, Callable[[bytes], bytes]]:
 def test_snapshot_is_extracted_from_every_format(kind: str, tmp_path: Path) -> None:
     file, part = tmp_path / "backup.db", tmp_path / "part"
     file.write_bytes(compressors()[kind](SNAPSHOT))
-    assert not is_plain(str(file))
+    assert not is_readable_in_place(str(file))
     unpack(file, part, "backup.db")
     assert part.read_bytes() == SNAPSHOT
 
@@ -90,8 +90,8 @@ def test_snapshot_is_extracted_from_every_format(kind: str, tmp_path: Path) -> N
 def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
     file = tmp_path / "backup.zip"
     file.write_bytes(SNAPSHOT)
-    assert is_plain(str(file))
-    assert is_plain(str(tmp_path / "missing.db")), "the caller reports a missing file when opening it"
+    assert is_readable_in_place(str(file))
+    assert is_readable_in_place(str(tmp_path / "missing.db")), "the caller reports a missing file when opening it"
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_extraction_error_gives_reason(content: bytes, reason: str, tmp_path: Pa
 
 
 def test_decompression_bomb_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(packed, "_BYTES_MAX", 4096)
+    monkeypatch.setattr(codec, "_MAX_UNPACKED_BYTES", 4096)
     (tmp_path / "bomb").write_bytes(gzip.compress(SNAPSHOT))
     with pytest.raises(UsageError, match="unpacks to more than"):
         unpack(tmp_path / "bomb", tmp_path / "part", "bomb")
@@ -127,21 +127,21 @@ def test_decompression_bomb_is_refused(tmp_path: Path, monkeypatch: pytest.Monke
 def test_backup_is_compressed_in_place(compression: str, suffix: str, tmp_path: Path) -> None:
     part = tmp_path / "part"
     part.write_bytes(SNAPSHOT)
-    compressed = pack(part, packing_of(compression, []))
+    compressed = compress_and_encrypt(part, make_codec_options(compression, []))
     assert (compressed.ending, compressed.size_bytes) == (suffix, part.stat().st_size)
     assert compressed.sha256 == hashlib.sha256(part.read_bytes()).hexdigest()
     assert (list(tmp_path.iterdir()), part.stat().st_mode & 0o777) == ([part], 0o600)
     unpack(part, tmp_path / "unpacked", "backup")
     assert (tmp_path / "unpacked").read_bytes() == SNAPSHOT
     with pytest.raises(UsageError, match=r"unknown compression 'lzw' \(expected zstd or gzip\)"):
-        packing_of("lzw", [])
+        make_codec_options("lzw", [])
 
 
 @pytest.mark.parametrize("magic", [b"-----BEGIN PGP MESSAGE-----", b"Salted__1234", b"SQLite format 3\0"])
 def test_unsupported_file_type_is_identified(magic: bytes, tmp_path: Path) -> None:
     (tmp_path / "backup.db").write_bytes(magic + bytes(100))
     with pytest.raises(UsageError, match=r"is encrypted|is an SQLite database"):
-        is_plain(str(tmp_path / "backup.db"))
+        is_readable_in_place(str(tmp_path / "backup.db"))
 
 
 @pytest.mark.parametrize("content", [SNAPSHOT, gzip.compress(SNAPSHOT)], ids=["plain", "packed"])
@@ -156,4 +156,4 @@ def test_binary_openpgp_message_is_identified(tmp_path: Path) -> None:
     path = tmp_path / "backup.db.gpg"
     path.write_bytes(b"\x8c\x0d\x04\x09" + bytes(60))
     with pytest.raises(UsageError, match="gpg --decrypt"):
-        is_plain(str(path))
+        is_readable_in_place(str(path))

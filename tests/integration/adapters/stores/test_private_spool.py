@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.spool import passing_spool
+from orchestrator.adapters.stores.spool import temporary_spool
 from orchestrator.errors import UsageError
 
 
 def test_new_directory_is_private(tmp_path: Path) -> None:
-    with passing_spool(tmp_path / "orchestrator") as spool:
+    with temporary_spool(tmp_path / "orchestrator") as spool:
         assert spool.path.stat().st_mode & 0o777 == 0o700
     assert list((tmp_path / "orchestrator").iterdir()) == []
 
@@ -25,6 +25,6 @@ def test_directory_that_others_can_change_is_refused(tmp_path: Path, how: str) -
     else:
         untrusted.chmod(0o777)
     location = tmp_path / "link" if how == "a link" else untrusted
-    with pytest.raises(UsageError, match="can be changed by other users"), passing_spool(location):
+    with pytest.raises(UsageError, match="can be changed by other users"), temporary_spool(location):
         pass
     assert list(untrusted.iterdir()) == []

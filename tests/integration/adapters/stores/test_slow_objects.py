@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores import objects
-from orchestrator.adapters.stores.object_client import Limits
-from orchestrator.adapters.stores.objects import ObjectFiles
-from orchestrator.core.backups.catalog import FileFacts
-from orchestrator.core.backups.locations import Objects
+from orchestrator.adapters.stores.object_client import StoreTimeouts
+from orchestrator.adapters.stores.objects import ObjectStoreFiles
+from orchestrator.core.backups.catalog import FileFingerprint
+from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.errors import OrchestratorError
 from tests.support.ports import free_ports
 from tests.support.s3 import CHUNK_BYTES, S3, Link, serving
 
 CONTENT = random.Random(0).randbytes(16 * CHUNK_BYTES)
-LONG_TIMEOUTS = Limits(pause_s=0.001)
+LONG_TIMEOUTS = StoreTimeouts(pause_s=0.001)
 SHORT_TIMEOUTS = replace(LONG_TIMEOUTS, stalled_s=0.5)
 
 
@@ -35,15 +35,19 @@ def s3(monkeypatch: pytest.MonkeyPatch) -> Iterator[S3]:
         yield server
 
 
-async def download(s3: S3, limits: Limits, content: bytes = CONTENT) -> bytes:
+async def download(s3: S3, limits: StoreTimeouts, content: bytes = CONTENT) -> bytes:
     s3.objects["a.db"] = content
-    return b"".join([piece async for piece in ObjectFiles(Objects("s3", "b", "a.db"), limits).chunks()])
+    return b"".join(
+        [piece async for piece in ObjectStoreFiles(ObjectStoreLocation("s3", "b", "a.db"), limits).chunks()]
+    )
 
 
-async def upload(directory: Path, limits: Limits, content: bytes = CONTENT) -> None:
+async def upload(directory: Path, limits: StoreTimeouts, content: bytes = CONTENT) -> None:
     (directory / "part").write_bytes(content)
-    sent = FileFacts(size_bytes=len(CONTENT), sha256=hashlib.sha256(CONTENT).hexdigest())
-    await ObjectFiles(Objects("s3", "b", ""), limits).store_companion("a.db", directory / "part", sent, lambda _: None)
+    sent = FileFingerprint(size_bytes=len(CONTENT), sha256=hashlib.sha256(CONTENT).hexdigest())
+    await ObjectStoreFiles(ObjectStoreLocation("s3", "b", ""), limits).store_companion(
+        "a.db", directory / "part", sent, lambda _: None
+    )
 
 
 async def test_slow_but_steady_transfer_does_not_time_out(s3: S3, tmp_path: Path) -> None:
@@ -76,7 +80,7 @@ async def test_stalled_download_times_out(s3: S3) -> None:
 
 async def test_download_fails_if_object_is_replaced(s3: S3) -> None:
     s3.objects["a.db"], s3.downloads = CONTENT, [Link(max_bytes=3 * CHUNK_BYTES, stalls=True)]
-    pieces = ObjectFiles(Objects("s3", "b", "a.db"), SHORT_TIMEOUTS).chunks()
+    pieces = ObjectStoreFiles(ObjectStoreLocation("s3", "b", "a.db"), SHORT_TIMEOUTS).chunks()
     await anext(pieces)
     s3.objects["a.db"] = CONTENT[::-1]
     with pytest.raises(OrchestratorError, match="replaced during the download"):
@@ -87,7 +91,7 @@ async def test_download_fails_if_object_is_replaced(s3: S3) -> None:
 async def test_upload_retries_failed_part(
     s3: S3, tmp_path: Path, stalls: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(objects, "_PIECE_BYTES", 4 * CHUNK_BYTES)
+    monkeypatch.setattr(objects, "_PART_BYTES", 4 * CHUNK_BYTES)
     s3.uploads = [Link(max_bytes=CHUNK_BYTES, stalls=stalls), Link()]
     await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=2))
     assert (s3.objects, len(s3.parts)) == ({"a.db": CONTENT}, 4)

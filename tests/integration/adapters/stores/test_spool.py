@@ -9,7 +9,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from orchestrator.adapters.stores.spool import Spool, passing_spool, private_file
+from orchestrator.adapters.stores.spool import Spool, create_private_file, temporary_spool
 from tests.support.watching import started, wait_until
 
 HOLD_SPOOL_SCRIPT = """
@@ -23,15 +23,15 @@ with passing_spool(pathlib.Path(sys.argv[1])) as spool:
 
 
 def test_spool_is_private_and_removed_at_end(tmp_path: Path) -> None:
-    with passing_spool(tmp_path / "below") as spool:
+    with temporary_spool(tmp_path / "below") as spool:
         assert spool.path.stat().st_mode & 0o777 == 0o700
-        spool.part("x").write_text("x")
+        spool.part_path("x").write_text("x")
     assert list((tmp_path / "below").iterdir()) == []
 
 
 def test_spool_left_by_power_loss_is_removed_by_next_command(tmp_path: Path) -> None:
     (tmp_path / "spool-old").mkdir()
-    with passing_spool(tmp_path) as spool:
+    with temporary_spool(tmp_path) as spool:
         assert list(tmp_path.iterdir()) == [spool.path]
 
 
@@ -39,7 +39,7 @@ def test_spool_of_killed_command_is_removed(tmp_path: Path) -> None:
     with started([sys.executable, "-c", HOLD_SPOOL_SCRIPT, tmp_path], stdout=subprocess.PIPE) as process:
         assert process.stdout
         assert process.stdout.readline() == "there\n"
-        with passing_spool(tmp_path) as spool:
+        with temporary_spool(tmp_path) as spool:
             others = [path for path in tmp_path.iterdir() if path != spool.path]
             assert len(others) == 1, "the spool of a running command must stay"
         process.send_signal(signal.SIGKILL)
@@ -48,10 +48,10 @@ def test_spool_of_killed_command_is_removed(tmp_path: Path) -> None:
 
 def test_concurrent_spools_keep_their_files(tmp_path: Path) -> None:
     def use_spool(number: int) -> bool:
-        with passing_spool(tmp_path) as spool:
-            spool.part("x").write_text(str(number))
+        with temporary_spool(tmp_path) as spool:
+            spool.part_path("x").write_text(str(number))
             os.sched_yield()
-            return spool.part("x").exists()
+            return spool.part_path("x").exists()
 
     with ThreadPoolExecutor(16) as pool:
         assert all(pool.map(use_spool, range(800)))
@@ -60,12 +60,12 @@ def test_concurrent_spools_keep_their_files(tmp_path: Path) -> None:
 def test_private_file_does_not_follow_planted_symlink(tmp_path: Path) -> None:
     (tmp_path / "theirs").write_text("as before")
     (tmp_path / "backup.part").symlink_to("theirs")
-    with private_file(tmp_path / "backup.part") as file:
+    with create_private_file(tmp_path / "backup.part") as file:
         file.write(b"every Secret")
     assert (tmp_path / "theirs").read_text() == "as before"
     assert (tmp_path / "backup.part").lstat().st_mode & 0o777 == 0o600
 
 
 def test_insufficient_disk_space_is_detected_in_advance(tmp_path: Path) -> None:
-    assert Spool(tmp_path).why_no_room(1) == ""
-    assert f"but {tmp_path} has" in Spool(tmp_path).why_no_room(10**17)
+    assert Spool(tmp_path).disk_space_problem(1) == ""
+    assert f"but {tmp_path} has" in Spool(tmp_path).disk_space_problem(10**17)

@@ -12,8 +12,8 @@ from typing import Any, cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.runs.notification import send
-from orchestrator.app.runs.notify import ADDRESS, notify
+from orchestrator.adapters.runs.notification import send_notification
+from orchestrator.app.runs.notify import NOTIFY_ENV_VAR, notify
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Connections, Reporter
@@ -87,7 +87,7 @@ def webhook() -> Iterator[tuple[str, list[Any]]]:
 async def notify_addresses(directory: Path, monkeypatch: pytest.MonkeyPatch, addresses: str) -> list[str]:
     """Notify the addresses and return the reporter's notes."""
     (directory / "report.json").write_text(json.dumps(REPORT))
-    monkeypatch.setenv(ADDRESS, addresses)
+    monkeypatch.setenv(NOTIFY_ENV_VAR, addresses)
     reporter = RecordingReporter()
     await notify(cluster_with(None, reporter), directory / "report.html")
     return reporter.notes
@@ -121,14 +121,17 @@ async def test_failing_address_is_reported_without_its_password(
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 def test_redirect_counts_as_failed_delivery(webhook: tuple[str, list[Any]], status: int) -> None:
     address, _ = webhook
-    assert send(f"http://{address}/{status}", REPORT) == f"it redirects (HTTP {status}): use the final address"
-    assert send(f"json://{address}/{status}", REPORT) == "it was not accepted"
+    assert (
+        send_notification(f"http://{address}/{status}", REPORT)
+        == f"it redirects (HTTP {status}): use the final address"
+    )
+    assert send_notification(f"json://{address}/{status}", REPORT) == "it was not accepted"
 
 
 @pytest.mark.parametrize(("form", "escaped"), [("html", "&lt;b&gt;"), ("markdown", r"\[x\]")])
 def test_markup_from_hosts_is_escaped(webhook: tuple[str, list[Any]], form: str, escaped: str) -> None:
     """The html format is the one that emails use."""
     address, received = webhook
-    assert send(f"json://{address}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
+    assert send_notification(f"json://{address}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
     assert escaped in received[0]["message"]
     assert "<b>" not in received[0]["message"]

@@ -7,9 +7,9 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.adapters.objects.at_rest import NO_KEYS, Key, Keys, parse_keys
+from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKey, EncryptionKeys, parse_keys
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.fields import CBOR, ObjectError, read_cbor
+from orchestrator.kubernetes.fields import CBOR_PREFIX, ObjectError, read_cbor
 
 SECRET, PLAIN, PATH = b"k" * 32, b'{"kind":"Widget"}', b"/registry/example.com/widgets/a"
 STORED = b"k8s:enc:aesgcm:v1:one:" + bytes(12) + AESGCM(SECRET).encrypt(bytes(12), PLAIN, PATH)
@@ -38,8 +38,12 @@ def test_a_bad_configuration_is_not_quoted(text):
     ("keys", "value", "why"),
     [
         (NO_KEYS, STORED, "aesgcm one: pass the masters' configuration with --encryption-config"),
-        (Keys((Key("aesgcm", "two", SECRET),), "keys.yml"), STORED, "keys.yml has no such key"),
-        (Keys((Key("aesgcm", "one", b"x" * 32),), "keys.yml"), STORED, "keys.yml has another key of that name"),
+        (EncryptionKeys((EncryptionKey("aesgcm", "two", SECRET),), "keys.yml"), STORED, "keys.yml has no such key"),
+        (
+            EncryptionKeys((EncryptionKey("aesgcm", "one", b"x" * 32),), "keys.yml"),
+            STORED,
+            "keys.yml has another key of that name",
+        ),
         (NO_KEYS, b"k8s:enc:kms:v2:vault:...", "KMS provider vault"),
     ],
 )
@@ -50,12 +54,12 @@ def test_an_unreadable_object_says_what_is_needed(keys, value, why):
 
 @given(st.sampled_from(["aescbc", "aesgcm", "secretbox"]), st.sampled_from([SECRET, b"short"]), st.binary(max_size=80))
 def test_damaged_ciphertext_is_an_unreadable_object(provider, secret, data):
-    key = Key(provider, "one", secret)
+    key = EncryptionKey(provider, "one", secret)
     with pytest.raises(ObjectError):
-        Keys((key,)).decrypt(key.prefix + data, PATH)
+        EncryptionKeys((key,)).decrypt(key.prefix + data, PATH)
 
 
 @pytest.mark.parametrize("data", [b"", b"\x01", b"\xa1\x41", b"\xa1\x80\x01", b"\xa1\x41a\xd6\x01"])
 def test_damaged_cbor_is_an_unreadable_object(data):
     with pytest.raises(ObjectError):
-        read_cbor(CBOR + data)
+        read_cbor(CBOR_PREFIX + data)

@@ -30,7 +30,7 @@ class Screen:
         """Advance the clock, second by second."""
         for _ in range(round(seconds)):
             self.clock.now_s += 1
-            self.reporter.tick()
+            self.reporter.print_heartbeat_if_due()
         return self.lines()
 
 

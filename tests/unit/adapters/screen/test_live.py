@@ -13,7 +13,7 @@ from rich.file_proxy import FileProxy
 from orchestrator.adapters.screen.check_tables import print_error
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plain import PlainReporter
-from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr
+from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr_console
 from orchestrator.core.model.step_name import PhaseName
 from tests.support.screens import ManualClock, Printed
 from tests.support.terminal_text import lines_of
@@ -224,5 +224,5 @@ def test_force_color_colours_error_in_pipe(
     stream = _stderr(monkeypatch, terminal=False, FORCE_COLOR="1")
     from orchestrator.errors import RefusedError
 
-    print_error(stderr(), RefusedError("x"))
+    print_error(stderr_console(), RefusedError("x"))
     assert stream.getvalue().startswith("\x1b[1;31merror: ")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.known_hosts import _read
+from orchestrator.adapters.ssh.known_hosts import _read_known_hosts
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIgRyK1IoXcMnbsGYJzVbDqD8kCo9cTcBV+dTSPLMWPh"
 
@@ -17,5 +17,5 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIgRyK1IoXcMnbsGYJzVbDqD8kCo9cTcBV+dT
 def test_entry_is_read(tmp_path: Path, encoding: str, ending: str, marker: str, kind: int) -> None:
     file = tmp_path / "known_hosts"
     file.write_bytes(f"{marker}Master-1 {KEY}{ending}".encode(encoding))
-    entries = _read((file,)).match("MASTER-1", "", None)
+    entries = _read_known_hosts((file,)).match("MASTER-1", "", None)
     assert [bool(keys) for keys in entries[:3]] == [index == kind for index in range(3)]

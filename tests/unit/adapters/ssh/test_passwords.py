@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from orchestrator.adapters.ssh.connection import NoAnswerError
+from orchestrator.adapters.ssh.connection import SshError
 from orchestrator.adapters.ssh.passwords import PasswordGate, WrongPasswordError
 from orchestrator.core.model.outcome import Failure
 
@@ -31,7 +31,7 @@ async def test_wrong_password_reaches_one_host(passwords: dict[str, str], sent: 
         tried.append(host)
         await asyncio.sleep(0)
         if host == "down":
-            raise NoAnswerError(Failure.UNREACHABLE, host)
+            raise SshError(Failure.UNREACHABLE, host)
         if password != "right":
             raise WrongPasswordError(host)
 

@@ -16,15 +16,15 @@ from orchestrator.adapters.ssh import pool as ssh
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.pool import ConnectionPool
-from orchestrator.adapters.ssh.route import route
+from orchestrator.adapters.ssh.route import resolve_host_endpoint
 from orchestrator.core.inventory.declared import Policies, Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.scripts import FUNCTIONS
+from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from tests.sim.clock import run_in_virtual_time
 from tests.support.logins import log_in_all
 
-TEXTS = dict.fromkeys((*FUNCTIONS, "relay.sh", "act.sh"), "")
+TEXTS = dict.fromkeys((*FUNCTION_TEMPLATES, "relay.sh", "act.sh"), "")
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIgRyK1IoXcMnbsGYJzVbDqD8kCo9cTcBV+dTSPLMWPh"
 ONE_TRY = Timeouts(connect_tries=1)
 
@@ -110,7 +110,7 @@ async def test_logins_are_bounded_and_all_hosts_are_opened(monkeypatch: pytest.M
     async with ConnectionPool(inventory(NAMES), TEXTS, None) as fleet:
         opened = await log_in_all(fleet, NAMES)
     assert list(opened) == NAMES and not any(isinstance(remote, Output) for remote in opened.values())
-    assert network.most == ssh.MOST_LOGINS
+    assert network.most == ssh.MAX_CONCURRENT_LOGINS
 
 
 def test_silent_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,11 +119,11 @@ def test_silent_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> No
     If each kept its slot until it is given up, the last host would come after most of them.
     """
     monkeypatch.setattr(ssh, "SLOT_S", 0.02)
-    silent = frozenset(NAMES[: 3 * ssh.MOST_LOGINS])
+    silent = frozenset(NAMES[: 3 * ssh.MAX_CONCURRENT_LOGINS])
     network = network_of(monkeypatch, Network(silent=silent, silent_s=3.0))
 
     async def story() -> dict[str, object]:
-        async with ConnectionPool(inventory(NAMES), TEXTS, None, patience=ONE_TRY) as fleet:
+        async with ConnectionPool(inventory(NAMES), TEXTS, None, timeouts=ONE_TRY) as fleet:
             return dict(await log_in_all(fleet, NAMES))
 
     opened = run_in_virtual_time(story())
@@ -172,8 +172,8 @@ def test_known_hosts_file_is_read_once_for_all_hosts(tmp_path: Path, monkeypatch
 
     def knows(name: str) -> bool:
         host = Host(name=name, role=Role.WORKER, address=name, node=name, config="none", known_hosts=(str(file),))
-        check = HostKeyCheck(route(host, inventory([name])))
-        return bool(check.known.match(name, "", None)[0])
+        check = HostKeyCheck(resolve_host_endpoint(host, inventory([name])))
+        return bool(check.known_hosts.match(name, "", None)[0])
 
     assert [knows(name) for name in NAMES] == [True] * 100 + [False] * 100
     assert read.count(file) == 1

@@ -8,7 +8,7 @@ from typing import cast
 
 import pytest
 
-from orchestrator.adapters.ssh.connection import _reason
+from orchestrator.adapters.ssh.connection import _classify_login_error
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure
@@ -37,7 +37,7 @@ UNUSED = cast(HostKeyCheck, None)
     ],
 )
 def test_network_error_in_plain_words(error: Exception, words: str) -> None:
-    failure, why = _reason(error, UNUSED)
+    failure, why = _classify_login_error(error, UNUSED)
     assert failure is Failure.UNREACHABLE
     assert why.startswith(words)
     assert "Errno" not in why

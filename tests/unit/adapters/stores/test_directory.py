@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.directory import BackupFolder, LocalSnapshot
-from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, describe_backup, name_of
+from orchestrator.adapters.stores.directory import BackupDirectory, LocalSnapshot
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, describe_backup, make_backup_name
 from orchestrator.errors import UsageError
 from tests.support.builders import masters, snapshot_facts
 
 CLUSTER, AT = "prod-1", "2026-11-23T03:00:07Z"
-NAME = name_of(CLUSTER, AT)
+NAME = make_backup_name(CLUSTER, AT)
 CONTENT = b"all that the cluster knows"
 
 
@@ -30,20 +30,20 @@ def facts() -> BackupMetadata:
     return describe_backup(CLUSTER, AT, view, snapshot_facts(1, size_bytes=len(CONTENT)))
 
 
-def received(folder: BackupFolder) -> str:
+def received(folder: BackupDirectory) -> str:
     return asyncio.run(folder.spool.receive(NAME, chunks(CONTENT[:5], CONTENT[5:]), lambda _: None))
 
 
-def kept(folder: BackupFolder) -> Path:
-    return Path(asyncio.run(folder.store(NAME, folder.spool.part(NAME), facts(), lambda _: None)))
+def kept(folder: BackupDirectory) -> Path:
+    return Path(asyncio.run(folder.store(NAME, folder.spool.part_path(NAME), facts(), lambda _: None)))
 
 
-def found(folder: BackupFolder, cluster: str = CLUSTER) -> tuple[StoredBackup, ...]:
+def found(folder: BackupDirectory, cluster: str = CLUSTER) -> tuple[StoredBackup, ...]:
     return asyncio.run(folder.list_backups(cluster))
 
 
 def test_backup_exists_only_when_whole(tmp_path: Path) -> None:
-    folder = BackupFolder(tmp_path / "new" / "folder")
+    folder = BackupDirectory(tmp_path / "new" / "folder")
     assert received(folder) == sha256(CONTENT).hexdigest()
     assert found(folder) == ()
     path = kept(folder)
@@ -57,7 +57,7 @@ def test_backup_exists_only_when_whole(tmp_path: Path) -> None:
 
 
 def test_cut_backup_or_backup_without_facts_is_not_good(tmp_path: Path) -> None:
-    folder = BackupFolder(tmp_path)
+    folder = BackupDirectory(tmp_path)
     received(folder)
     path = kept(folder)
     path.write_bytes(CONTENT[:-1])
@@ -69,11 +69,11 @@ def test_cut_backup_or_backup_without_facts_is_not_good(tmp_path: Path) -> None:
 
 def test_backup_from_a_private_folder_is_copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A full disk leaves no part of it."""
-    folder, private = BackupFolder(tmp_path / "backups"), BackupFolder(tmp_path / "private")
+    folder, private = BackupDirectory(tmp_path / "backups"), BackupDirectory(tmp_path / "private")
     received(private)
 
     def keep() -> str:
-        return asyncio.run(folder.store(NAME, private.spool.part(NAME), facts(), lambda _: None))
+        return asyncio.run(folder.store(NAME, private.spool.part_path(NAME), facts(), lambda _: None))
 
     def fill(*_: object) -> None:
         raise OSError(errno.ENOSPC, "disk full")
@@ -89,7 +89,7 @@ def test_backup_from_a_private_folder_is_copied(tmp_path: Path, monkeypatch: pyt
 
 
 def test_discard_removes_part_file(tmp_path: Path) -> None:
-    folder = BackupFolder(tmp_path)
+    folder = BackupDirectory(tmp_path)
     received(folder)
     folder.spool.discard(NAME)
     folder.spool.discard(NAME)
@@ -99,7 +99,7 @@ def test_discard_removes_part_file(tmp_path: Path) -> None:
 def test_folder_that_cannot_be_created_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(UsageError, match=r"cannot write .*/file/folder: Not a directory"):
-        BackupFolder(tmp_path / "file" / "folder")
+        BackupDirectory(tmp_path / "file" / "folder")
 
 
 async def test_local_snapshot_is_read_with_its_facts(tmp_path: Path) -> None:

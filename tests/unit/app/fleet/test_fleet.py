@@ -6,19 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.app.fleet.dispatch import result_of, tasks_of
+from orchestrator.app.fleet.dispatch import build_tasks, dispatch_task
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.core.inventory.fleet import BackupPolicy, FleetCluster
-from orchestrator.core.report.fleet import ClusterResult, Verdict
+from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict
 
 
 def test_paths_below_the_fleet_are_relative_elsewhere() -> None:
     policies = [BackupPolicy(backups=place) for place in ("/fleet/kept", "/mnt/kept", "s3://bucket/etcd", None)]
     clusters = [FleetCluster("/fleet/../old/a.yml", policy, {}, zone="dmz") for policy in policies]
-    here = tasks_of("rehearse", clusters, Path("/fleet/etcd"))
+    here = build_tasks("rehearse", clusters, Path("/fleet/etcd"))
     assert [it.policy for it in here] == policies
     assert {(it.inventory, it.etcd) for it in here} == {("/fleet/../old/a.yml", "/fleet/etcd")}
-    elsewhere = tasks_of("rehearse", clusters, Path("/fleet/etcd"), Path("/fleet"))
+    elsewhere = build_tasks("rehearse", clusters, Path("/fleet/etcd"), Path("/fleet"))
     assert [it.policy.backups for it in elsewhere] == ["kept", "/mnt/kept", "s3://bucket/etcd", None]
     assert {(it.inventory, it.etcd, it.zone) for it in elsewhere} == {("../old/a.yml", "etcd", "dmz")}
 
@@ -41,11 +41,11 @@ ANSWER = ClusterResult(cluster="a", inventory="a.yml", what="intact", next="rm -
 
 @pytest.mark.parametrize("answer", ["", "[]", "{}", ANSWER.replace('"exit_code":0', '"exit_code":1000')])
 async def test_answer_that_is_no_result_fails_its_cluster(answer: str) -> None:
-    found = await result_of(Elsewhere(answer), TASK, 1)
-    assert (found.cluster, found.verdict, found.exit_code) == ("a.yml", Verdict.FAILED, 1)
+    found = await dispatch_task(Elsewhere(answer), TASK, 1)
+    assert (found.cluster, found.verdict, found.exit_code) == ("a.yml", ClusterVerdict.FAILED, 1)
     assert "something else than a result" in found.what
 
 
 async def test_commands_of_other_machines_are_not_shown() -> None:
-    found = await result_of(Elsewhere(ANSWER), TASK, 1)
+    found = await dispatch_task(Elsewhere(ANSWER), TASK, 1)
     assert (found.what, found.next) == ("intact", "")

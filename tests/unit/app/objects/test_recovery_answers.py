@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.app.objects.live_api import require_answer
+from orchestrator.app.objects.live_api import require_conclusive_response
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.errors import RefusedError
 
@@ -10,4 +10,4 @@ from orchestrator.errors import RefusedError
 @pytest.mark.parametrize("status", [0, 401, 429, 500, 503])
 def test_no_answer_blocks(status):
     with pytest.raises(RefusedError, match="cannot ask for priorityclasses high"):
-        require_answer("priorityclasses high", ApiResponse(status))
+        require_conclusive_response("priorityclasses high", ApiResponse(status))

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.runs.listing import find_with_plan
+from orchestrator.app.runs.listing import find_run_and_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Connections, Remote, Reporter
@@ -31,9 +31,9 @@ def test_workers_are_asked_once_their_phase_may_have_begun(step: str, opened: bo
     async def work() -> Cluster:
         masters = await log_in([host.name for host in inventory().masters])
         cluster = Cluster(inventory(), KUBLR, scripts(), masters, SystemClock(), cast(Reporter, None), log_in=log_in)
-        found = await find_with_plan(cluster, RUN)
-        assert found and found[0].records.keys() == cluster.opened.hosts
+        found = await find_run_and_plan(cluster, RUN)
+        assert found and found[0].records.keys() == cluster.connections.hosts
         return cluster
 
-    names = asyncio.run(work()).opened.hosts
+    names = asyncio.run(work()).connections.hosts
     assert ("worker-1" in names, "worker-2" in names) == (opened, opened)

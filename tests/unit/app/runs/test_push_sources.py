@@ -9,9 +9,9 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.runs.push_sources import Sources
+from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.model.plan import Plan, Push, StrategyName
 from orchestrator.distros import KUBLR
@@ -33,22 +33,22 @@ class Master:
 
 
 def run_without_its_file(strategy: StrategyName) -> Plan:
-    tool = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.16")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.16")
     views = {name: builders.altered(view, tools=(tool,)) for name, view in builders.masters(3).items()}
     plan = builders.plan(views=views, strategy=strategy)
     return plan.model_copy(update={"snapshot_path": "/gone/backup.db"})
 
 
-def resumed(plan: Plan, masters: dict[str, Master]) -> Sources:
+def resumed(plan: Plan, masters: dict[str, Master]) -> PushSources:
     cluster = Cluster(
         inventory=plan.inventory,
         distro=KUBLR,
         scripts=builders.scripts(),
-        opened=Connections({name: cast(Remote, master) for name, master in masters.items()}),
+        connections=Connections({name: cast(Remote, master) for name, master in masters.items()}),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )
-    return Sources(cluster, plan, snapshot=None, is_first=False)
+    return PushSources(cluster, plan, snapshot=None, is_first_attempt=False)
 
 
 def push_of(plan: Plan) -> Push:

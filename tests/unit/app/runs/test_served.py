@@ -9,10 +9,10 @@ from typing import cast
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.runs.served import ask_api_servers
+from orchestrator.app.runs.served import query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
-from orchestrator.core.proof.api_answers import ApiAnswers
+from orchestrator.core.proof.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote
 from tests.support.builders import inventory, plan, scripts
@@ -69,17 +69,17 @@ class Fakes:
     host: Waking = field(default_factory=Waking)
     clock: Clock = field(default_factory=Clock)
 
-    def ask(self, wait_s: float) -> tuple[ApiAnswers, ...]:
+    def ask(self, wait_s: float) -> tuple[ApiServerResponses, ...]:
         opened: dict[str, Remote | Output] = {"master-1": cast(Remote, self.host), "master-2": SILENT}
         cluster = Cluster(
             inventory=inventory(),
             distro=KUBLR,
             scripts=scripts(),
-            opened=connections(opened),
+            connections=connections(opened),
             clock=cast(SystemClock, self.clock),
             reporter=QuietReporter(),
         )
-        return asyncio.run(ask_api_servers(cluster, plan(), None, wait_s))
+        return asyncio.run(query_api_servers(cluster, plan(), None, wait_s))
 
 
 def test_a_node_that_is_not_ready_yet_is_waited_for() -> None:
@@ -87,7 +87,7 @@ def test_a_node_that_is_not_ready_yet_is_waited_for() -> None:
     found, silent = fakes.ask(60)
     assert found.nodes == {"master-1": "Ready"}
     assert fakes.host.asked == 3
-    assert silent == ApiAnswers(host="master-2", unasked="the probe failed: no route")
+    assert silent == ApiServerResponses(host="master-2", unasked="the probe failed: no route")
 
 
 def test_renewals_are_not_awaited_again_while_only_a_controller_is_missing() -> None:

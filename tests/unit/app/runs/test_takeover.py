@@ -8,8 +8,8 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.runs.history import LoadedRun, find_run
-from orchestrator.app.runs.takeover import await_silence
+from orchestrator.app.runs.history import LoadedRun, require_run
+from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LockedError
@@ -37,4 +37,4 @@ async def test_silence_that_does_not_grow_is_not_waited_for(silent_s: str) -> No
         inventory(), KUBLR, scripts(), Connections(dict.fromkeys(made.masters, host)), FewSleeps(), QuietReporter()
     )
     with pytest.raises(LockedError, match="is in progress on other"):
-        await await_silence(cluster, LoadedRun(cluster, await find_run(cluster, RUN), made))
+        await wait_for_stale_heartbeat(cluster, LoadedRun(cluster, await require_run(cluster, RUN), made))

@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.session.checking import Checked, check
+from orchestrator.app.session.checking import PreflightResult, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.outcome import Command, Failure, Output
@@ -33,14 +33,14 @@ class Quiet:
         """Says nothing."""
 
 
-def checked(failure: Failure, *, all_must_answer: bool) -> Checked:
+def checked(failure: Failure, *, all_must_answer: bool) -> PreflightResult:
     opened: dict[str, Remote | Output] = {
         "master-1": cast(Remote, Recorded()),
         "master-2": Output(None, failure=failure, detail="no route"),
         "worker-1": Output(None, failure=Failure.UNREACHABLE, detail="no answer in time"),
     }
     cluster = Cluster(inventory(2, 1), KUBLR, scripts(), connections(opened), SystemClock(), cast(Reporter, Quiet()))
-    return asyncio.run(check(cluster, None, frozenset(), all_must_answer=all_must_answer))
+    return asyncio.run(run_preflight(cluster, None, frozenset(), all_must_answer=all_must_answer))
 
 
 @pytest.mark.parametrize(("failure", "error"), [(Failure.UNREACHABLE, UnreachableError), (Failure.LOGIN, LoginError)])
@@ -51,7 +51,7 @@ def test_a_silent_master_hides_nothing(failure: Failure, error: type[Orchestrato
     assert names["worker-1", "worker-silent"] is Severity.WARN
     assert ("master-1", "clock") in names  # recorded long ago: what the others say is still checked
     with pytest.raises(error):
-        found.seen.refuse_silent(inventory(2, 1))
+        found.observation.require_reachable(inventory(2, 1))
 
 
 def test_a_slow_master_has_its_own_finding() -> None:

@@ -13,9 +13,9 @@ from tests.support.builders import inventory
 
 async def test_nobody_waits_for_the_login_to_a_late_master() -> None:
     async with open_cluster(inventory(1, 0), QuietReporter(), late=["master-1"]) as cluster:
-        answer = cluster.opened.failures["master-1"]
+        answer = cluster.connections.failures["master-1"]
         assert isinstance(answer, Output) and "not asked" in answer.detail
-        cluster.refuse_silent_masters()
+        cluster.require_masters_connected()
 
 
 async def test_only_a_master_can_be_late() -> None:

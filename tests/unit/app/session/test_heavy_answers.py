@@ -10,10 +10,10 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.objects.api_servers import HostApi
+from orchestrator.app.objects.api_servers import HostApiClient
 from orchestrator.app.runs.history import read_plans
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.api_calls import ApiRequest, Door
+from orchestrator.core.hosts.api_calls import ApiAccess, ApiRequest
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import DISTROS
 from orchestrator.engine.host_file import read_text
@@ -48,7 +48,7 @@ def cluster_with(files: dict[str, bytes]) -> Cluster:
         inventory=builders.inventory(),
         distro=DISTROS["kublr"],
         scripts=builders.scripts(),
-        opened=Connections({name: cast(Remote, Master(file)) for name, file in files.items()}),
+        connections=Connections({name: cast(Remote, Master(file)) for name, file in files.items()}),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )
@@ -68,5 +68,8 @@ async def test_heavy_file_is_refused() -> None:
 
 
 async def test_large_objects_come_in_several_answers() -> None:
-    api, paths = HostApi(cluster_with({"master-1": b""}), "master-1", Door(6443, ("::1",), "/conf")), ["/a", "/b", "/c"]
+    api, paths = (
+        HostApiClient(cluster_with({"master-1": b""}), "master-1", ApiAccess(6443, ("::1",), "/conf")),
+        ["/a", "/b", "/c"],
+    )
     assert [it.body["path"] for it in await api.send_requests([ApiRequest("GET", path) for path in paths])] == paths

@@ -10,8 +10,8 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.adapters.stores.directory import BackupFolder
-from orchestrator.adapters.stores.packed import Packing
+from orchestrator.adapters.stores.codec import CodecOptions
+from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.app.backups.salvage import salvage
 from orchestrator.app.backups.schedules import plan_schedule
 from orchestrator.app.backups.take import back_up
@@ -54,9 +54,11 @@ async def test_salvage_goes_on_with_the_others(tmp_path: Path) -> None:
 
 
 async def test_backup_goes_on_with_the_others(tmp_path: Path) -> None:
-    store = BackupFolder(tmp_path)
+    store = BackupDirectory(tmp_path)
     with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no answer: login refused"):
-        await back_up(cluster(), store, store.spool, every=False, most=None, days=None, packing=Packing())
+        await back_up(
+            cluster(), store, store.spool, all_masters=False, keep_count=None, keep_days=None, packing=CodecOptions()
+        )
 
 
 async def test_no_schedule_is_planned_without_the_present_one() -> None:
@@ -67,7 +69,7 @@ async def test_no_schedule_is_planned_without_the_present_one() -> None:
             return Output(0, facts_text(recorded("master")).encode())
 
     alone = replace(
-        cluster(), inventory=builders.inventory(1, 0), opened=Connections({"master-1": cast(Remote, NoTimers())})
+        cluster(), inventory=builders.inventory(1, 0), connections=Connections({"master-1": cast(Remote, NoTimers())})
     )
     with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
         await plan_schedule(alone, None, Path("prod-1.yml"))

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.app.session.sudo import FILE, SudoPasswords
+from orchestrator.app.session.sudo import PASSWORD_FILE_ENV_VAR, SudoPasswords
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.errors import LoginError
 from tests.support.builders import inventory
@@ -32,7 +32,7 @@ class Keyboard:
         return bool(termios.tcgetattr(self.window)[tty.LFLAG] & termios.ECHO)
 
     async def asked(self, passwords: SudoPasswords, host: str) -> asyncio.Task[str]:
-        question = asyncio.create_task(passwords.of(host))
+        question = asyncio.create_task(passwords.password_for(host))
         await asyncio.sleep(0)
         assert not question.done(), "nobody was asked"
         assert not self.echoes
@@ -47,7 +47,7 @@ class Keyboard:
 @pytest.fixture
 def keyboard(monkeypatch: pytest.MonkeyPatch) -> Iterator[Keyboard]:
     window, program = pty.openpty()
-    monkeypatch.delenv(FILE, raising=False)
+    monkeypatch.delenv(PASSWORD_FILE_ENV_VAR, raising=False)
     with os.fdopen(program) as stdin:
         monkeypatch.setattr("sys.stdin", stdin)
         yield Keyboard(window)
@@ -73,7 +73,7 @@ async def test_only_declared_hosts_share_a_password(keyboard: Keyboard) -> None:
     passwords = declared_for_masters()
     assert await keyboard.answer(passwords, "master-1", "shared\n") == "shared"
     assert await keyboard.answer(passwords, "worker-1", "its own\n") == "its own"
-    assert await passwords.of("master-2") == "shared"
+    assert await passwords.password_for("master-2") == "shared"
 
 
 async def test_interrupt_ends_the_question_and_restores_the_echo(keyboard: Keyboard) -> None:
@@ -84,8 +84,8 @@ async def test_interrupt_ends_the_question_and_restores_the_echo(keyboard: Keybo
 
 
 async def read(monkeypatch: pytest.MonkeyPatch, place: Path, host: str = "master-1") -> str:
-    monkeypatch.setenv(FILE, str(place))
-    return await SudoPasswords(inventory()).of(host)
+    monkeypatch.setenv(PASSWORD_FILE_ENV_VAR, str(place))
+    return await SudoPasswords(inventory()).password_for(host)
 
 
 def private(path: Path, text: str) -> Path:
@@ -103,10 +103,10 @@ async def test_password_is_read_from_its_file(monkeypatch: pytest.MonkeyPatch, t
 
 
 async def test_only_declared_hosts_get_the_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setenv(FILE, str(private(tmp_path / "password", "secret\n")))
-    assert await declared_for_masters().of("master-2") == "secret"
+    monkeypatch.setenv(PASSWORD_FILE_ENV_VAR, str(private(tmp_path / "password", "secret\n")))
+    assert await declared_for_masters().password_for("master-2") == "secret"
     with pytest.raises(LoginError, match="is for the hosts with `sudo: password`"):
-        await declared_for_masters().of("worker-1")
+        await declared_for_masters().password_for("worker-1")
 
 
 async def test_folder_gives_each_host_its_own_password(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

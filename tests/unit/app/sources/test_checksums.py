@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.sources.checksums import verify_local_checksum
-from orchestrator.cli.session import read_alone
+from orchestrator.cli.session import open_standalone_snapshot
 from orchestrator.errors import RefusedError
 
 SUM, OTHER = hashlib.sha256(b"data").hexdigest(), "0" * 64
@@ -48,5 +48,8 @@ def test_a_file_without_the_sum_is_a_warning(text: str, tmp_path: Path, capsys: 
 def test_commands_without_a_cluster_verify_it(tmp_path: Path) -> None:
     (tmp_path / "a.db").write_bytes(b"data")
     (tmp_path / "a.db.sha256").write_text(OTHER)
-    with pytest.raises(RefusedError, match="checksum file"), read_alone(str(tmp_path / "a.db"), None, quiet=True):
+    with (
+        pytest.raises(RefusedError, match="checksum file"),
+        open_standalone_snapshot(str(tmp_path / "a.db"), None, quiet=True),
+    ):
         pass

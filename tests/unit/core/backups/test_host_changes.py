@@ -9,23 +9,23 @@ import pytest
 
 from orchestrator.core.backups.host_changes import (
     FileState,
-    change_rows,
-    changed,
-    compare,
-    foreign_file,
-    in_the_way,
-    parse_state,
+    compare_with_host,
+    file_state_rows,
+    find_directory_conflict,
+    find_foreign_file,
+    parse_host_paths,
+    paths_to_write,
 )
-from orchestrator.core.backups.host_files import About, HostFile, Kind
+from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 
 CA, KEY = "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key"
 SUM = sha256(b"key").hexdigest()
-FILE = HostFile(KEY, Kind.FILE, 0o600, 998, 998, "etcd", "etcd", "etc_t", content=b"key")
+FILE = HostFile(KEY, FileKind.FILE, 0o600, 998, 998, "etcd", "etcd", "etc_t", content=b"key")
 LINE = f"regular file\t600 etcd 101 etcd 102\tetc_t\t{SUM}\t{KEY}"
 
 
 def state(line: str, file: HostFile = FILE) -> FileState:
-    return compare([file], parse_state(line))[file.path]
+    return compare_with_host([file], parse_host_paths(line))[file.path]
 
 
 @pytest.mark.parametrize(
@@ -55,21 +55,24 @@ def test_line_that_cannot_be_read_counts_as_missing(line: str) -> None:
 
 
 def test_folder_only_has_to_exist() -> None:
-    folder = HostFile("/etc/kubernetes", Kind.FOLDER, 0o755)
+    folder = HostFile("/etc/kubernetes", FileKind.DIRECTORY, 0o755)
     said = "directory\t700 etcd 1 etcd 1\t?\t\t/etc/kubernetes"
     assert state(said, folder) is FileState.SAME
-    assert in_the_way([folder], parse_state(said)) == ""
-    assert in_the_way([folder], parse_state(said.replace("directory", "symbolic link"))) == "/etc/kubernetes"
+    assert find_directory_conflict([folder], parse_host_paths(said)) == ""
+    assert (
+        find_directory_conflict([folder], parse_host_paths(said.replace("directory", "symbolic link")))
+        == "/etc/kubernetes"
+    )
 
 
 def test_host_of_another_cluster_shares_no_file() -> None:
-    about = About(cluster="prod-1", taken_at_utc="", folders={}, shared_files={CA: "aa", KEY: SUM})
+    about = ArchiveMetadata(cluster="prod-1", taken_at_utc="", folders={}, shared_files={CA: "aa", KEY: SUM})
     other = LINE.replace(SUM, "bb")
-    assert foreign_file(about, parse_state("")) == ""
-    assert foreign_file(about, parse_state(LINE)) == ""
-    assert foreign_file(about, parse_state(other)) == KEY
+    assert find_foreign_file(about, parse_host_paths("")) == ""
+    assert find_foreign_file(about, parse_host_paths(LINE)) == ""
+    assert find_foreign_file(about, parse_host_paths(other)) == KEY
     renewed = f"{other}\n{LINE.replace(SUM, 'aa').replace(KEY, CA)}"
-    assert foreign_file(about, parse_state(renewed)) == "", "only the key was replaced since then"
+    assert find_foreign_file(about, parse_host_paths(renewed)) == "", "only the key was replaced since then"
 
 
 def test_rows_name_what_is_written_and_count_the_rest() -> None:
@@ -77,7 +80,7 @@ def test_rows_name_what_is_written_and_count_the_rest() -> None:
         "master-1": {CA: FileState.SAME, KEY: FileState.DIFFERENT, "/etc/a": FileState.SAME},
         "master-2": {CA: FileState.MISSING, KEY: FileState.MISSING, "/etc/a": FileState.MISSING},
     }
-    assert list(change_rows(states, ("master-3",))) == [
+    assert list(file_state_rows(states, ("master-3",))) == [
         ("STATE", "PATH", "MASTERS"),
         ("missing", "/etc/a", "master-2"),
         ("missing", CA, "master-2"),
@@ -86,4 +89,4 @@ def test_rows_name_what_is_written_and_count_the_rest() -> None:
         ("same", "2 paths", "master-1"),
         ("unknown", "not in the archive", "master-3"),
     ]
-    assert changed(states["master-1"]) == (KEY,)
+    assert paths_to_write(states["master-1"]) == (KEY,)

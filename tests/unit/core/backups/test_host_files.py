@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.backups.host_files import Archived, HostFile, Kind, faults
+from orchestrator.core.backups.host_files import FileKind, HostFile, StoredArchive, find_unsafe_paths
 from orchestrator.core.report.backups import archive_lines
 
 PKI = "/etc/kubernetes/pki"
@@ -12,22 +12,22 @@ FOLDERS = ("/etc/kubernetes", "/var/lib/kubelet/pki")
 
 
 def a_file(path: str) -> HostFile:
-    return HostFile(path, Kind.FILE, 0o600)
+    return HostFile(path, FileKind.FILE, 0o600)
 
 
 def link(path: str, target: str) -> HostFile:
-    return HostFile(path, Kind.LINK, 0o777, target=target)
+    return HostFile(path, FileKind.LINK, 0o777, target=target)
 
 
 def test_files_and_links_within_the_folders_are_kept() -> None:
     files = (
-        HostFile(PKI, Kind.FOLDER, 0o755),
+        HostFile(PKI, FileKind.DIRECTORY, 0o755),
         a_file(f"{PKI}/ca.key"),
         link(f"{PKI}/current", "ca.key"),
         link("/var/lib/kubelet/pki/current.pem", "/var/lib/kubelet/pki/2026.pem"),
         link("/etc/kubernetes/ssl", "../kubernetes/pki"),
     )
-    assert list(faults(files, FOLDERS)) == []
+    assert list(find_unsafe_paths(files, FOLDERS)) == []
 
 
 @pytest.mark.parametrize(
@@ -44,11 +44,11 @@ def test_files_and_links_within_the_folders_are_kept() -> None:
     ],
 )
 def test_what_leads_out_is_refused(files: list[HostFile], why: str) -> None:
-    assert next(faults(files, FOLDERS)) == why
+    assert next(find_unsafe_paths(files, FOLDERS)) == why
 
 
 def test_lines_name_missing_masters() -> None:
-    archived = Archived("/b/x.secrets.tar.age", 2048, {"master-1": 20, "master-3": 22}, {"master-2": "no answer"})
+    archived = StoredArchive("/b/x.secrets.tar.age", 2048, {"master-1": 20, "master-3": 22}, {"master-2": "no answer"})
     assert archive_lines(archived) == (
         ("secrets", "/b/x.secrets.tar.age (2.0 KiB), 42 files of master-1, master-3"),
         ("no secrets of", "master-2: no answer"),

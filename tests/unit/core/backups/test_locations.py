@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.backups.locations import (
-    Local,
+    HostLocation,
+    LocalLocation,
     Location,
-    Objects,
-    OnHost,
-    Sftp,
+    ObjectStoreLocation,
+    SftpLocation,
     parse_destination,
     parse_location,
 )
@@ -19,16 +19,16 @@ from orchestrator.errors import UsageError
 @pytest.mark.parametrize(
     ("text", "place", "written"),
     [
-        ("backup.db", Local("backup.db"), "backup.db"),
-        ("./master-1:/backup.db", Local("./master-1:/backup.db"), "./master-1:/backup.db"),
-        ("C:backup.db", Local("C:backup.db"), "C:backup.db"),
-        ("master-1:/var/backup.db", OnHost("master-1", "/var/backup.db"), "master-1:/var/backup.db"),
-        ("sftp://ops@nas:2222/kept/x.db", Sftp("ops@nas:2222", "/kept/x.db"), "sftp://ops@nas:2222/kept/x.db"),
-        ("sftp://nas/~/x.db", Sftp("nas", "~/x.db"), "sftp://nas/~/x.db"),
-        ("sftp://ops@[fd00::1]:22/x", Sftp("ops@[fd00::1]:22", "/x"), "sftp://ops@[fd00::1]:22/x"),
-        ("s3://bucket/prod/1/", Objects("s3", "bucket", "prod/1"), "s3://bucket/prod/1"),
-        ("gs://bucket", Objects("gs", "bucket", ""), "gs://bucket/"),
-        ("az://container/x.db", Objects("az", "container", "x.db"), "az://container/x.db"),
+        ("backup.db", LocalLocation("backup.db"), "backup.db"),
+        ("./master-1:/backup.db", LocalLocation("./master-1:/backup.db"), "./master-1:/backup.db"),
+        ("C:backup.db", LocalLocation("C:backup.db"), "C:backup.db"),
+        ("master-1:/var/backup.db", HostLocation("master-1", "/var/backup.db"), "master-1:/var/backup.db"),
+        ("sftp://ops@nas:2222/kept/x.db", SftpLocation("ops@nas:2222", "/kept/x.db"), "sftp://ops@nas:2222/kept/x.db"),
+        ("sftp://nas/~/x.db", SftpLocation("nas", "~/x.db"), "sftp://nas/~/x.db"),
+        ("sftp://ops@[fd00::1]:22/x", SftpLocation("ops@[fd00::1]:22", "/x"), "sftp://ops@[fd00::1]:22/x"),
+        ("s3://bucket/prod/1/", ObjectStoreLocation("s3", "bucket", "prod/1"), "s3://bucket/prod/1"),
+        ("gs://bucket", ObjectStoreLocation("gs", "bucket", ""), "gs://bucket/"),
+        ("az://container/x.db", ObjectStoreLocation("az", "container", "x.db"), "az://container/x.db"),
     ],
 )
 def test_a_place_is_read_and_written(text: str, place: Location, written: str) -> None:
@@ -38,10 +38,10 @@ def test_a_place_is_read_and_written(text: str, place: Location, written: str) -
 
 
 def test_a_file_in_a_place() -> None:
-    assert str(Sftp("nas", "/kept").child("x.db")) == "sftp://nas/kept/x.db"
-    assert str(Sftp("nas", "~/kept").child("x.db")) == "sftp://nas/~/kept/x.db"
-    assert str(Objects("s3", "bucket", "").child("x.db")) == "s3://bucket/x.db"
-    assert str(Objects("s3", "bucket", "prod").child("x.db")) == "s3://bucket/prod/x.db"
+    assert str(SftpLocation("nas", "/kept").child("x.db")) == "sftp://nas/kept/x.db"
+    assert str(SftpLocation("nas", "~/kept").child("x.db")) == "sftp://nas/~/kept/x.db"
+    assert str(ObjectStoreLocation("s3", "bucket", "").child("x.db")) == "s3://bucket/x.db"
+    assert str(ObjectStoreLocation("s3", "bucket", "prod").child("x.db")) == "s3://bucket/prod/x.db"
 
 
 @pytest.mark.parametrize("text", ["sftp://ops:hush@nas/x", "s3://key:hush@bucket/x", "s3://hush@bucket/x"])

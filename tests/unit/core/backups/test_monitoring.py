@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from orchestrator.core.backups.schedule_status import prometheus, statuses
+from orchestrator.core.backups.schedule_status import backup_statuses, prometheus_metrics
 from tests.unit.core.backups.sample_schedule import WELL, standing
 from tools.docs.markdown import ROOT, read
 
@@ -19,7 +19,7 @@ ALERTS: list[dict[str, Any]] = [
 DASHBOARD: dict[str, Any] = json.loads(read(ROOT / "docs/monitoring/dashboard.json"))
 QUERIES = [rule["expr"] for rule in ALERTS] + [it["expr"] for panel in DASHBOARD["panels"] for it in panel["targets"]]
 QUERIES += [it["query"] for it in DASHBOARD["templating"]["list"] if it["type"] == "query"]
-WRITTEN = prometheus("prod-1", statuses((standing(verification=WELL),)), {"master-1": True})
+WRITTEN = prometheus_metrics("prod-1", backup_statuses((standing(verification=WELL),)), {"master-1": True})
 
 
 def test_every_metric_is_written() -> None:

@@ -13,34 +13,44 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.schedule_status import (
     MasterSchedule,
     VerificationStatus,
-    nagios,
-    prometheus,
+    backup_statuses,
+    nagios_result,
+    prometheus_metrics,
     read_schedule,
     status_lines,
-    statuses,
 )
-from orchestrator.core.backups.schedules import Terms, calendar, diff, parse_period, parse_unit, started_unit, wanted
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.backups.schedules import (
+    ScheduleSettings,
+    diff_schedule_files,
+    on_calendar,
+    on_failure_unit,
+    parse_period,
+    parse_unit,
+    render_schedule_files,
+)
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.call import Script
-from orchestrator.core.plans.schedule import Scheduling
+from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.distros import KUBLR
 from orchestrator.errors import RefusedError, UsageError
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.unit.core.backups.sample_schedule import WELL, standing
 
-TERMS = Terms(period_s=6 * 3600, on=2, folder="/var/backups/etcd-prod-1", keep=3)
+TERMS = ScheduleSettings(period_s=6 * 3600, master_count=2, directory="/var/backups/etcd-prod-1", keep=3)
 HOUR = 3600
 
 
 def files() -> dict[str, dict[str, str]]:
     cluster, views = builders.inventory(), builders.masters()
-    return wanted(cluster, views, KUBLR, builders.scripts(), read_templates(), TERMS)
+    return render_schedule_files(cluster, views, KUBLR, builders.scripts(), read_templates(), TERMS)
 
 
 def test_a_unit_of_the_operator_starts_if_a_backup_fails() -> None:
     terms = replace(TERMS, on_failure="alert@backup.service")
-    texts = wanted(builders.inventory(), builders.masters(), KUBLR, builders.scripts(), read_templates(), terms)
+    texts = render_schedule_files(
+        builders.inventory(), builders.masters(), KUBLR, builders.scripts(), read_templates(), terms
+    )
     (service,) = (text for path, text in texts["master-1"].items() if path.endswith(".service"))
     unit = "After=network-online.target\nOnFailure=alert@backup.service\n\n[Service]\n"
     assert unit in service
@@ -78,7 +88,7 @@ def test_no_periods(text: str) -> None:
     ],
 )
 def test_calendars_are_shifted(period_s: int, offset_s: int, expected: str) -> None:
-    assert calendar(period_s, offset_s) == expected
+    assert on_calendar(period_s, offset_s) == expected
 
 
 def test_a_service_that_failed_without_a_word_is_told() -> None:
@@ -140,10 +150,10 @@ def test_the_first_masters_take_turns_and_the_others_none() -> None:
 
 def verifying(**changed: Any) -> dict[str, dict[str, str]]:
     """The files of a schedule whose backups are verified every week; masters have etcdutl, or what is given."""
-    tools = changed.get("tools", (Tool(ToolPlace.RUNNING, "/usr/local/bin/etcdutl", "3.5.1"),))
+    tools = changed.get("tools", (RestoreTool(ToolLocation.RUNNING, "/usr/local/bin/etcdutl", "3.5.1"),))
     views = {name: builders.altered(view, tools=tools) for name, view in builders.masters().items()}
     terms = replace(TERMS, verify_s=7 * 24 * HOUR, on_failure="alert@backup.service")
-    return wanted(builders.inventory(), views, KUBLR, builders.scripts(), read_templates(), terms)
+    return render_schedule_files(builders.inventory(), views, KUBLR, builders.scripts(), read_templates(), terms)
 
 
 def test_each_master_with_backups_verifies_them_at_a_time_of_its_own() -> None:
@@ -163,8 +173,8 @@ def test_each_master_with_backups_verifies_them_at_a_time_of_its_own() -> None:
     )
 
 
-@pytest.mark.parametrize("tools", [(), (Tool(ToolPlace.IMAGE, "etcd:3.5.1"),)], ids=["none", "only an image"])
-def test_a_master_without_a_tool_verifies_nothing(tools: tuple[Tool, ...]) -> None:
+@pytest.mark.parametrize("tools", [(), (RestoreTool(ToolLocation.IMAGE, "etcd:3.5.1"),)], ids=["none", "only an image"])
+def test_a_master_without_a_tool_verifies_nothing(tools: tuple[RestoreTool, ...]) -> None:
     with pytest.raises(RefusedError, match="master-1 cannot verify backups"):
         verifying(tools=tools)
 
@@ -174,9 +184,11 @@ def test_a_schedule_without_verifications_removes_those_of_an_earlier_one() -> N
     before, after = verifying()["master-1"], files()["master-1"]
     gone = sorted(before.keys() - after.keys())
     assert len(gone) == 3
-    headings = pairwise(diff(before, after, "master-1"))
+    headings = pairwise(diff_schedule_files(before, after, "master-1"))
     assert [line for line, then in headings if then == "+++ /dev/null"] == [f"--- master-1:{path}" for path in gone]
-    phases = Scheduling(builders.inventory(), builders.masters(), {"master-1": after}, "a-run", "a-laptop").phases()
+    phases = SchedulePlanner(
+        builders.inventory(), builders.masters(), {"master-1": after}, "a-run", "a-laptop"
+    ).phases()
     (step,) = phases[1].steps
     assert isinstance(step.act, Script)
     words = step.act.values["files"]
@@ -185,11 +197,14 @@ def test_a_schedule_without_verifications_removes_those_of_an_earlier_one() -> N
 
 def test_a_diff_names_host_and_path_and_nothing_where_nothing_changes() -> None:
     texts = files()["master-1"]
-    lines = diff({}, texts, "master-1")
+    lines = diff_schedule_files({}, texts, "master-1")
     assert "+++ master-1:/etc/systemd/system/orchestrator-backup-prod-1.timer" in lines
     assert "+OnCalendar=*-*-* 00/6:00:00" in lines
-    assert diff(texts, texts, "master-1") == ()
-    assert all(not line.startswith("+") or line.startswith("+++ /dev/null") for line in diff(texts, {}, "master-1"))
+    assert diff_schedule_files(texts, texts, "master-1") == ()
+    assert all(
+        not line.startswith("+") or line.startswith("+++ /dev/null")
+        for line in diff_schedule_files(texts, {}, "master-1")
+    )
 
 
 FAILED = WELL.model_copy(update={"last": "failed it is damaged"})
@@ -216,14 +231,14 @@ LIMITS = {"warn_after_s": 2 * HOUR, "critical_after_s": 4 * HOUR}
     ],
 )
 def test_nagios(schedules_found: tuple[MasterSchedule, ...], silent: dict[str, str], code: int, words: str) -> None:
-    told = nagios(statuses(schedules_found), silent, **LIMITS)
+    told = nagios_result(backup_statuses(schedules_found), silent, **LIMITS)
     assert told.code == code
     assert words in told.line
 
 
 def test_prometheus_metrics_have_help_and_type() -> None:
     masters = (standing(verification=WELL), standing("master-2", good_s=None, last="failed x", verification=FAILED))
-    text = prometheus("prod-1", statuses((*masters, standing("master-3", verification=OVERDUE))))
+    text = prometheus_metrics("prod-1", backup_statuses((*masters, standing("master-3", verification=OVERDUE))))
     assert 'etcd_backup_last_success_timestamp_seconds{cluster="prod-1",host="master-1"} 96400\n' in text
     assert 'etcd_backup_last_failed{cluster="prod-1",host="master-2"} 1\n' in text
     assert 'etcd_backup_last_verified_timestamp_seconds{cluster="prod-1",host="master-1"} 92800\n' in text
@@ -235,7 +250,7 @@ def test_prometheus_metrics_have_help_and_type() -> None:
 
 
 def test_what_people_read() -> None:
-    lines = dict(status_lines(statuses((standing(last="failed no space"),)), {"master-2": "timeout"}))
+    lines = dict(status_lines(backup_statuses((standing(last="failed no space"),)), {"master-2": "timeout"}))
     assert lines["master-1"] == "prod-1-x, 1h old, 5 B, took 2s; last attempt: failed no space"
     assert lines["master-2"] == "no answer: timeout"
 
@@ -250,15 +265,15 @@ def test_what_people_read() -> None:
     ],
 )
 def test_what_people_read_of_a_verification(found: VerificationStatus, words: str) -> None:
-    ((_, line),) = status_lines(statuses((standing(verification=found),)), {})
+    ((_, line),) = status_lines(backup_statuses((standing(verification=found),)), {})
     assert line == f"prod-1-x, 1h old, 5 B, took 2s{words}"
-    told = nagios(statuses((standing(verification=found),)), {}, **LIMITS)
+    told = nagios_result(backup_statuses((standing(verification=found),)), {}, **LIMITS)
     assert ("last verified 2h ago" in told.line) is (found.age_s is not None)
 
 
 def test_what_is_dated_in_the_future_is_not_fresh() -> None:
-    found = statuses((standing(good_s=40_000_000),))
-    assert nagios(found, {}, **LIMITS).code == 2
+    found = backup_statuses((standing(good_s=40_000_000),))
+    assert nagios_result(found, {}, **LIMITS).code == 2
     assert "is dated in the future" in status_lines(found, {})[0][1]
     verified = verification(verify_good="40000000 12 777 prod-1-x")
     assert verified is not None and verified.overdue
@@ -276,7 +291,7 @@ def test_what_is_dated_in_the_future_is_not_fresh() -> None:
     ],
 )
 def test_the_unit_for_failures_gets_its_full_name(text: str, started: str) -> None:
-    assert started_unit(parse_unit(text), "prod-1") == started
+    assert on_failure_unit(parse_unit(text), "prod-1") == started
 
 
 @pytest.mark.parametrize("text", ["a b", "--all", ".service", "@x", "a\nb"])

@@ -6,18 +6,24 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import Method
-from orchestrator.core.checks.bump import AUTO_REVISIONS, blind_pods, bump, bump_amount, why_stale
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, can_bump
+from orchestrator.core.checks import RestoreMethod
+from orchestrator.core.checks.bump import (
+    AUTO_REVISIONS,
+    bump_amount,
+    check_bump,
+    check_stale_watches,
+    stale_bump_reason,
+)
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.plans.summary import lost
+from orchestrator.core.plans.summary import describe_data_loss
 from orchestrator.etcd.details import Bump
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
-MANUAL = Method("manual")
+MANUAL = RestoreMethod("manual")
 SNAPSHOT = snapshot_facts()
 R = SNAPSHOT.revision
 
@@ -33,7 +39,7 @@ def masters_with(version: str) -> dict[str, HostFacts]:
 
 
 def with_tool(view: HostFacts, version: str) -> HostFacts:
-    return altered(view, tools=(Tool(ToolPlace.HOST, "/usr/bin/etcdutl", version),))
+    return altered(view, tools=(RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", version),))
 
 
 @pytest.mark.parametrize(
@@ -54,13 +60,13 @@ def with_tool(view: HostFacts, version: str) -> HostFacts:
     ],
 )
 def test_which_tools_can_bump(program: str, version: str, able: bool) -> None:
-    assert can_bump(Tool(ToolPlace.HOST, f"/usr/bin/{program}", version), "3.6.0") is able
+    assert can_bump(RestoreTool(ToolLocation.HOST, f"/usr/bin/{program}", version), "3.6.0") is able
 
 
 def test_tool_in_image_has_version_of_etcd() -> None:
-    assert can_bump(Tool(ToolPlace.IMAGE, "etcd:3.6.5-0"), "3.6.5")
-    assert not can_bump(Tool(ToolPlace.IMAGE, "etcd:3.5.1-0"), "3.5.1")
-    assert not can_bump(Tool(ToolPlace.IMAGE, "etcd:3.6.5-0"), "")
+    assert can_bump(RestoreTool(ToolLocation.IMAGE, "etcd:3.6.5-0"), "3.6.5")
+    assert not can_bump(RestoreTool(ToolLocation.IMAGE, "etcd:3.5.1-0"), "3.5.1")
+    assert not can_bump(RestoreTool(ToolLocation.IMAGE, "etcd:3.6.5-0"), "")
 
 
 def test_bump_is_default_of_manual_restore() -> None:
@@ -68,31 +74,33 @@ def test_bump_is_default_of_manual_restore() -> None:
     assert bump_amount(with_policy("auto"), able, MANUAL, SNAPSHOT) == AUTO_REVISIONS
     assert bump_amount(with_policy(42), able, MANUAL, SNAPSHOT) == 42
     assert bump_amount(with_policy("off"), able, MANUAL, SNAPSHOT) == 0
-    assert bump_amount(with_policy("auto"), able, Method("aided"), SNAPSHOT) == 0
-    assert list(bump(with_policy("auto"), able, MANUAL, SNAPSHOT)) == []
+    assert bump_amount(with_policy("auto"), able, RestoreMethod("aided"), SNAPSHOT) == 0
+    assert list(check_bump(with_policy("auto"), able, MANUAL, SNAPSHOT)) == []
 
 
 def test_one_master_without_means_none_with() -> None:
     views = masters_with("3.5.16")
     views["master-2"] = with_tool(views["master-2"], "3.5.1")
     assert bump_amount(with_policy("auto"), views, MANUAL, SNAPSHOT) == 0
-    (finding,) = bump(with_policy("auto"), views, MANUAL, SNAPSHOT)
+    (finding,) = check_bump(with_policy("auto"), views, MANUAL, SNAPSHOT)
     assert (finding.severity, finding.host) == (Severity.WARN, "master-2")
     assert "3.5.1" in finding.what
-    (finding,) = bump(with_policy(1000), views, MANUAL, SNAPSHOT)
+    (finding,) = check_bump(with_policy(1000), views, MANUAL, SNAPSHOT)
     assert finding.severity is Severity.BLOCK
-    assert list(bump(with_policy("off"), views, MANUAL, SNAPSHOT)) == []
+    assert list(check_bump(with_policy("off"), views, MANUAL, SNAPSHOT)) == []
 
 
 def test_tool_of_operator_decides_for_all() -> None:
     views = masters_with("3.5.1")
-    brought = Tool(ToolPlace.HOST, "/home/ops/etcdutl", "3.6.4")
+    brought = RestoreTool(ToolLocation.HOST, "/home/ops/etcdutl", "3.6.4")
     assert (
-        bump_amount(with_policy("auto"), views, Method("manual", brings_tool=True, tool=brought), SNAPSHOT)
+        bump_amount(with_policy("auto"), views, RestoreMethod("manual", brings_tool=True, tool=brought), SNAPSHOT)
         == AUTO_REVISIONS
     )
-    unknown = Tool(ToolPlace.HOST, "/home/ops/etcdutl")
-    assert bump_amount(with_policy("auto"), views, Method("manual", brings_tool=True, tool=unknown), SNAPSHOT) == 0
+    unknown = RestoreTool(ToolLocation.HOST, "/home/ops/etcdutl")
+    assert (
+        bump_amount(with_policy("auto"), views, RestoreMethod("manual", brings_tool=True, tool=unknown), SNAPSHOT) == 0
+    )
 
 
 @pytest.mark.parametrize(
@@ -122,40 +130,40 @@ def test_bump_of_earlier_run_counts_if_no_member_answers() -> None:
     """The snapshot was restored with a bump before; clients of that cluster are still there, its members are not."""
     views = {name: altered(view, bumped_to=R + AUTO_REVISIONS) for name, view in masters_with("3.5.16").items()}
     assert bump_amount(with_policy("auto"), views, MANUAL, SNAPSHOT) == 2 * AUTO_REVISIONS
-    (finding,) = bump(with_policy(AUTO_REVISIONS), views, MANUAL, SNAPSHOT)
+    (finding,) = check_bump(with_policy(AUTO_REVISIONS), views, MANUAL, SNAPSHOT)
     assert finding.name == "low-bump"
 
 
 def test_number_that_does_not_pass_live_revision_blocks() -> None:
     views = at_revision(masters_with("3.5.16"), R + 1000)
-    (finding,) = bump(with_policy(1000), views, MANUAL, SNAPSHOT)
+    (finding,) = check_bump(with_policy(1000), views, MANUAL, SNAPSHOT)
     assert (finding.name, finding.severity) == ("low-bump", Severity.BLOCK)
     assert "more than 1000" in finding.remedy
-    assert list(bump(with_policy(1001), views, MANUAL, SNAPSHOT)) == []
-    assert list(bump(with_policy(1000), views, MANUAL, None)) == []
+    assert list(check_bump(with_policy(1001), views, MANUAL, SNAPSHOT)) == []
+    assert list(check_bump(with_policy(1000), views, MANUAL, None)) == []
 
 
 def test_number_blocks_aided_restore() -> None:
-    (finding,) = bump(with_policy(1000), masters(), Method("aided"), SNAPSHOT)
+    (finding,) = check_bump(with_policy(1000), masters(), RestoreMethod("aided"), SNAPSHOT)
     assert (finding.name, finding.severity) == ("no-bump", Severity.BLOCK)
     assert "--strategy manual" in finding.remedy
-    assert list(bump(with_policy("auto"), masters(), Method("aided"), SNAPSHOT)) == []
-    assert list(bump(with_policy(1000), masters(), Method("aided", brings_tool=True), SNAPSHOT)) == []
+    assert list(check_bump(with_policy("auto"), masters(), RestoreMethod("aided"), SNAPSHOT)) == []
+    assert list(check_bump(with_policy(1000), masters(), RestoreMethod("aided", brings_tool=True), SNAPSHOT)) == []
 
 
 def test_saved_bump_is_stale_once_a_tool_or_the_cluster_changes() -> None:
     bump = Bump(amount=AUTO_REVISIONS, revision=R + AUTO_REVISIONS, hash_kv=1)
     auto, able = with_policy("auto"), at_revision(masters_with("3.5.16"), R)
-    assert why_stale(bump, auto, able, MANUAL) == ""
-    assert why_stale(None, auto, masters_with("3.5.1"), MANUAL) == ""
-    assert "can no longer bump" in why_stale(bump, auto, masters_with("3.5.1"), MANUAL)
-    assert "clients have seen" in why_stale(bump, auto, at_revision(able, R + AUTO_REVISIONS), MANUAL)
+    assert stale_bump_reason(bump, auto, able, MANUAL) == ""
+    assert stale_bump_reason(None, auto, masters_with("3.5.1"), MANUAL) == ""
+    assert "can no longer bump" in stale_bump_reason(bump, auto, masters_with("3.5.1"), MANUAL)
+    assert "clients have seen" in stale_bump_reason(bump, auto, at_revision(able, R + AUTO_REVISIONS), MANUAL)
 
 
 def test_lost_counts_no_revisions_across_a_bump() -> None:
-    (text,) = lost(SNAPSHOT, at_revision(masters(), R + 53))
+    (text,) = describe_data_loss(SNAPSHOT, at_revision(masters(), R + 53))
     assert ": 53 revisions" in text
-    (text,) = lost(SNAPSHOT, at_revision(masters(), R + AUTO_REVISIONS + 53))
+    (text,) = describe_data_loss(SNAPSHOT, at_revision(masters(), R + AUTO_REVISIONS + 53))
     assert "amount is unknown" in text
 
 
@@ -175,18 +183,18 @@ def kubeadm_like(cluster: Inventory) -> dict[str, HostFacts]:
     [
         (Restart.SERVICES, MANUAL, "auto", False),
         (Restart.SERVICES, MANUAL, "off", True),
-        (Restart.SERVICES, Method("aided"), "auto", True),
+        (Restart.SERVICES, RestoreMethod("aided"), "auto", True),
         (Restart.NONE, MANUAL, "off", True),
         (Restart.PODS, MANUAL, "off", False),
         (Restart.REBOOT, MANUAL, "off", False),
-        (Restart.SERVICES, Method("manual", brings_tool=True), "off", False),
+        (Restart.SERVICES, RestoreMethod("manual", brings_tool=True), "off", False),
     ],
 )
 def test_containers_that_keep_old_watches_are_a_finding(
-    restart: Restart, way: Method, policy: str, blind: bool
+    restart: Restart, way: RestoreMethod, policy: str, blind: bool
 ) -> None:
     cluster = with_policy(policy).with_restart(restart)
-    found = list(blind_pods(cluster, kubeadm_like(cluster), way))
+    found = list(check_stale_watches(cluster, kubeadm_like(cluster), way))
     assert [finding.name for finding in found] == ["blind-pods"] * blind
     assert all("worker-1, worker-2" in finding.what and "to pods" in finding.remedy for finding in found)
 
@@ -194,7 +202,7 @@ def test_containers_that_keep_old_watches_are_a_finding(
 def test_containers_that_end_with_their_runtime_are_not_blind() -> None:
     cluster = with_policy("off").with_restart(Restart.SERVICES)
     views = {name: altered(view, restart_ends_pods=True) for name, view in kubeadm_like(cluster).items()}
-    assert list(blind_pods(cluster, views, MANUAL)) == []
+    assert list(check_stale_watches(cluster, views, MANUAL)) == []
 
 
 def at_revision(views: dict[str, HostFacts], revision: int) -> dict[str, HostFacts]:

@@ -9,23 +9,23 @@ import pytest
 
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core import checks
-from orchestrator.core.checks import AIDED, NEEDED_TOOLS, Method, blockers
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.checks import AIDED_METHOD, NEEDED_TOOLS, RestoreMethod, blockers
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, Disk, HostFacts, LiveMember
 from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.plans.manual import Manual
-from orchestrator.core.plans.master import masters_of
-from orchestrator.distros.control_kublr import unfit
+from orchestrator.core.plans.manual import ManualStrategy
+from orchestrator.core.plans.master import build_masters
+from orchestrator.distros.control_kublr import check_stoppable
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support.builders import DATA, altered, etcd_of, inventory, masters, snapshot_facts
 
 GIB = 1 << 30
 FIRST = "master-1"
-TOOLS = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),)
+TOOLS = (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21"),)
 
 
 def check_all(
@@ -33,7 +33,7 @@ def check_all(
     snapshot: SnapshotFacts | None,
     views: Mapping[str, HostFacts],
     overrides: frozenset[str],
-    way: Method = AIDED,
+    way: RestoreMethod = AIDED_METHOD,
 ) -> tuple[Finding, ...]:
     """All findings but those that etcd is down: it is in the ordinary cluster of these tests."""
     found = checks.check_all(cluster, snapshot, views, overrides, way)
@@ -46,7 +46,7 @@ def findings(
     cluster = cluster or inventory()
     hosts = {host.name: host for host in cluster.masters}
     seen = {
-        name: replace(view, unfit=tuple(unfit(hosts[name], view))) if name in hosts else view
+        name: replace(view, unmet_prerequisites=tuple(check_stoppable(hosts[name], view))) if name in hosts else view
         for name, view in (views or masters()).items()
     }
     return check_all(cluster, snapshot_facts(), seen, frozenset(overrides))
@@ -54,7 +54,7 @@ def findings(
 
 def by_etcds_tool(views: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
     """What is found on the first master before a manual restore."""
-    found = check_all(inventory(), snapshot_facts(), views, frozenset(), Method("manual"))
+    found = check_all(inventory(), snapshot_facts(), views, frozenset(), RestoreMethod("manual"))
     return tuple(finding for finding in found if finding.host == FIRST)
 
 
@@ -514,15 +514,15 @@ ROLLED = rolled(("cp1", "cp2", "cp3", "cp4"), ("cp2", "cp3", "cp4", "cp5"), ("cp
 
 
 def without_snapshot(views: Mapping[str, HostFacts], cluster: Inventory | None = None) -> tuple[Finding, ...]:
-    return check_all(cluster or inventory(), None, views, frozenset(), Method("manual", brings_tool=True))
+    return check_all(cluster or inventory(), None, views, frozenset(), RestoreMethod("manual", brings_tool=True))
 
 
 def test_manifests_that_list_members_that_left_long_ago() -> None:
     found = without_snapshot(ROLLED)
     assert {(it.name, it.severity) for it in found} == {("old-members", Severity.WARN)}
     assert "lists cp1, cp2, cp3, which no master" in found[0].what
-    restored = Manual(
-        snapshot_facts(), masters_of(inventory(), ROLLED, "20261122t031007z-5f1c"), "20261122t031007z-5f1c"
+    restored = ManualStrategy(
+        snapshot_facts(), build_masters(inventory(), ROLLED, "20261122t031007z-5f1c"), "20261122t031007z-5f1c"
     )
     assert set(restored.initial_cluster) == {"cp4", "cp5", "cp6"}
 
@@ -556,7 +556,7 @@ def test_a_member_that_answers_without_data_blocks_if_the_inventory_names_the_fo
 
 
 def test_data_that_was_written_beyond_the_calendar() -> None:
-    found = checks.check_all(inventory(), None, changed(data_written_s=10**12), frozenset(), AIDED)
+    found = checks.check_all(inventory(), None, changed(data_written_s=10**12), frozenset(), AIDED_METHOD)
     assert any("last written at 9999-" in finding.what for finding in found)
 
 
@@ -619,7 +619,7 @@ def test_etcds_tool_must_be_able_to_run_in_the_state_folder() -> None:
 
 
 def test_state_folder_that_others_can_write_to_blocks() -> None:
-    views = masters() | {FIRST: altered(masters()[FIRST], open_to_state=("/var/lib",))}
+    views = masters() | {FIRST: altered(masters()[FIRST], unsafe_state_paths=("/var/lib",))}
     assert [(it.name, it.host, it.severity) for it in findings(views)] == [("state-folder", FIRST, Severity.BLOCK)]
 
 

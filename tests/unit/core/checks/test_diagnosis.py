@@ -6,17 +6,17 @@ import pytest
 
 from orchestrator.core.checks import check_all
 from orchestrator.core.checks.diagnosis import diagnose
-from orchestrator.core.checks.health import compare_hashes, why_not_compared
-from orchestrator.core.checks.member import check_join
+from orchestrator.core.checks.health import compare_hashes, skipped_comparison_finding
+from orchestrator.core.checks.join import check_join
 from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.errors import suggest_command
-from orchestrator.etcd.members import AnswerError, HashKv
+from orchestrator.etcd.members import HashKv, ResponseError
 from tests.support.builders import altered, inventory, masters
 
 
 def diagnosis(views, *more, plan=None):
     found = diagnose(inventory(), views, (*check_all(inventory(), None, views, frozenset()), *more), plan)
-    return found.sentence, found.command.line("i.yml", ("check",))
+    return found.sentence, found.command.to_shell("i.yml", ("check",))
 
 
 def alarmed(alarm):
@@ -59,15 +59,15 @@ def test_odd_member_is_named(views):
 
 
 def test_no_member_is_blamed_without_a_majority():
-    assert "no majority" in diagnosis(masters(quorum=True), *compared(1, 2, AnswerError("no answer")))[0]
-    assert [finding.checked for finding in compared(1, 1, AnswerError("no answer"))] == [False]
+    assert "no majority" in diagnosis(masters(quorum=True), *compared(1, 2, ResponseError("no answer")))[0]
+    assert [finding.checked for finding in compared(1, 1, ResponseError("no answer"))] == [False]
 
 
 def test_large_databases_are_compared_only_on_request():
     views = {name: altered(view, database_bytes=452 << 20) for name, view in masters(quorum=True).items()}
-    skipped = why_not_compared(views, is_asked_for=False)
+    skipped = skipped_comparison_finding(views, is_requested=False)
     assert "not compared" in diagnosis(views, skipped)[0]
-    assert why_not_compared(views, is_asked_for=True) is None
+    assert skipped_comparison_finding(views, is_requested=True) is None
 
 
 def test_expired_certificates_are_one_finding_with_the_command_that_renews_them():

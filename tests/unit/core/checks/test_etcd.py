@@ -6,19 +6,19 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import Method, check_all
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, best_tool
+from orchestrator.core.checks import RestoreMethod, check_all
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.summary import facts_of
+from orchestrator.core.plans.summary import binding_facts
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support.builders import altered, inventory, masters, plan, snapshot_facts
 
 SECOND = "master-2"
-ETCDUTL = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.6.16")
-OLD = Tool(ToolPlace.HOST, "/usr/bin/etcdctl", "3.4.30")
-MANUAL = Method("manual")
+ETCDUTL = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.6.16")
+OLD = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdctl", "3.4.30")
+MANUAL = RestoreMethod("manual")
 
 
 def written(cluster: str, storage: str | None = None, downgrade_to: str | None = None) -> SnapshotFacts:
@@ -26,14 +26,14 @@ def written(cluster: str, storage: str | None = None, downgrade_to: str | None =
     return snapshot_facts().model_copy(update=versions)
 
 
-def installed(version: str, *tools: Tool) -> dict[str, HostFacts]:
+def installed(version: str, *tools: RestoreTool) -> dict[str, HostFacts]:
     """Masters whose second one has that etcd; no member answers."""
     views = {name: altered(view, installed="3.7.3", tools=(ETCDUTL,)) for name, view in masters().items()}
     return views | {SECOND: altered(views[SECOND], installed=version, tools=tools or (ETCDUTL,))}
 
 
 def found(
-    snapshot: SnapshotFacts, views: dict[str, HostFacts], way: Method = MANUAL, *overrides: str
+    snapshot: SnapshotFacts, views: dict[str, HostFacts], way: RestoreMethod = MANUAL, *overrides: str
 ) -> tuple[Finding, ...]:
     """What is found, but for etcd being down: it is in the ordinary cluster of these tests."""
     every = check_all(inventory(), snapshot, views, frozenset(overrides), way)
@@ -102,7 +102,7 @@ def test_tool_whose_result_etcd_does_not_understand_blocks() -> None:
 
 
 def test_tool_of_the_operator_must_fit_every_master() -> None:
-    brought = Method("manual", brings_tool=True, tool=OLD)
+    brought = RestoreMethod("manual", brings_tool=True, tool=OLD)
     findings = [it for it in found(written("3.5.0"), installed("3.5.16"), brought) if it.name == "tool"]
     assert [it.host for it in findings] == ["master-1", "master-3"]
 
@@ -179,5 +179,7 @@ def test_member_added_since_makes_a_saved_plan_stale() -> None:
     live = views[SECOND].member.live
     assert live is not None
     added = replace(live, members=live.members | {"https://10.20.0.99:2380": ("https://10.20.0.99:2380",)})
-    before, after = (facts_of(inventory(), it) for it in (views, views | {SECOND: altered(views[SECOND], live=added)}))
+    before, after = (
+        binding_facts(inventory(), it) for it in (views, views | {SECOND: altered(views[SECOND], live=added)})
+    )
     assert [now.host for was, now in zip(before, after, strict=True) if was != now] == [SECOND]

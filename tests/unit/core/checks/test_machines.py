@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks.machines import other_machines
+from orchestrator.core.checks.machines import check_other_machines
 from orchestrator.kubernetes.contents import ContentsReader, Webhook
 from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders
@@ -22,7 +22,9 @@ OLD = {
 
 
 def said(**changes: object) -> list[str]:
-    return [it.what for it in other_machines(INVENTORY, ContentsReader().result().model_copy(update=OLD | changes))]
+    return [
+        it.what for it in check_other_machines(INVENTORY, ContentsReader().result().model_copy(update=OLD | changes))
+    ]
 
 
 def test_what_names_or_needs_the_old_machines_is_listed() -> None:

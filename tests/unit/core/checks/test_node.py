@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks.node import node
+from orchestrator.core.checks.node import check_kubelet_and_runtime
 from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts, RunMarkers
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.distros.common import missing_units
+from orchestrator.distros.common import missing_unit_findings
 from tests.support.builders import KUBLR_UNITS
 
 BLOCK, WARN = Severity.BLOCK, Severity.WARN
@@ -29,7 +29,7 @@ def found(
     machine = MachineFacts(
         units={"kubelet.service": kubelet}, runtimes=runtimes or WELL, hung_runtimes=hung, kubelet_health=health
     )
-    return list(node(host(role), HostFacts("m1", machine)))
+    return list(check_kubelet_and_runtime(host(role), HostFacts("m1", machine)))
 
 
 def test_all_is_well() -> None:
@@ -61,7 +61,7 @@ def test_a_kubelet_that_hangs() -> None:
 
 def test_a_masked_kubelet_is_not_a_missing_one() -> None:
     view = HostFacts("m1", MachineFacts(units={"kubelet.service": "masked"}))
-    (finding,) = missing_units(host(), view, "kubelet.service")
+    (finding,) = missing_unit_findings(host(), view, "kubelet.service")
     assert finding.what == "kubelet.service is masked: systemd refuses to start it"
     assert finding.remedy == "systemctl unmask kubelet.service"
     assert found("masked") == []  # it is told once
@@ -91,13 +91,15 @@ def test_a_runtime_that_hangs() -> None:
 def test_the_run_starts_kublrs_docker() -> None:
     units = {"kublr-kubelet.service": "active", "docker.service": "inactive"}
     view = HostFacts("m1", MachineFacts(units=units, runtimes={"docker.service": "inactive"}))
-    (finding,) = node(host(units=KUBLR_UNITS), view)
+    (finding,) = check_kubelet_and_runtime(host(units=KUBLR_UNITS), view)
     assert (finding.name, finding.severity) == ("runtime-down", WARN)
 
 
 def test_what_a_run_holds_down_is_not_started_by_hand() -> None:
     machine = MachineFacts(units={"kubelet.service": "inactive"}, runtimes={"containerd.service": "inactive"})
-    (finding,) = node(host(), HostFacts("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c")))
+    (finding,) = check_kubelet_and_runtime(
+        host(), HostFacts("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c"))
+    )
     assert "run 20261122t031007z-5f1c holds it down" in finding.what
     assert "systemctl" not in finding.remedy
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.core.checks import check_all
-from orchestrator.core.checks.quorum import quorum
+from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.findings import findings_footer
@@ -43,10 +43,10 @@ def test_one_member_is_down() -> None:
 
 
 def test_a_quorum_blocks_a_restore_alone() -> None:
-    (healthy,) = quorum(inventory(), masters(quorum=True), restores=True)
+    (healthy,) = check_quorum(inventory(), masters(quorum=True), restores=True)
     assert healthy.severity is Severity.BLOCK
     assert "--override quorum-healthy" in healthy.remedy
-    (healthy,) = quorum(inventory(), masters(quorum=True), restores=False)
+    (healthy,) = check_quorum(inventory(), masters(quorum=True), restores=False)
     assert healthy.severity is Severity.INFO
 
 

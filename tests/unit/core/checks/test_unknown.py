@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import Method, check_all
-from orchestrator.core.hosts.encryption import EncryptionRule, keys_for
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.checks import RestoreMethod, check_all
+from orchestrator.core.hosts.encryption import EncryptionRule, decryption_keys
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import Disk
-from orchestrator.core.hosts.trust import StartNeeds, Trust
+from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.findings import findings_footer
 from tests.support.builders import altered, inventory, masters, snapshot_facts
@@ -24,7 +24,7 @@ def cluster(**changes):
     return {name: altered(view, **changes) for name, view in views.items()}
 
 
-def findings(views, name, method=Method("aided"), **snapshot):  # noqa: B008
+def findings(views, name, method=RestoreMethod("aided"), **snapshot):  # noqa: B008
     every = check_all(inventory(), SNAPSHOT.model_copy(update=snapshot), views, frozenset(), method)
     return [finding for finding in every if finding.name == name]
 
@@ -47,7 +47,7 @@ def test_everything_is_checked_on_a_cluster_that_answers():
         (cluster(state_disk=None), "disk", "df failed"),
         (cluster(clock_offset_s=math.nan), "clock", "gave no time"),
         (cluster(missing_tools=frozenset({"openssl"})), "certificate-expiry", "openssl"),
-        (cluster(needs=StartNeeds(unknown_images=("etcd",))), "missing-image", "does not list"),
+        (cluster(needs=StartRequirements(unknown_images=("etcd",))), "missing-image", "does not list"),
         (cluster(encryption="/enc.yaml"), "encryption-key", "/enc.yaml cannot be read"),
     ],
 )
@@ -76,7 +76,7 @@ def test_api_servers_must_read_every_resource(stored_with, words):
 def test_most_specific_resource_pattern_counts():
     rules = [EncryptionRule((pattern,), {pattern: ""}) for pattern in ("events", "*.", "*.apps", "*.*")]
     asked = (("", "events"), ("", "pods"), ("apps", "deployments"), ("batch", "jobs"))
-    assert [keys_for(rules, *resource) for resource in asked] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
+    assert [decryption_keys(rules, *resource) for resource in asked] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
 
 
 def test_different_keys_under_one_name_block():
@@ -100,7 +100,7 @@ def test_staged_files_count_towards_image_collection(threshold, warned):
 
 @pytest.mark.parametrize(("image", "severity"), [("etcd:3.6.4-0", Severity.BLOCK), ("etcd:3.6.5-0", Severity.WARN)])
 def test_image_is_not_trusted_to_have_a_restore_tool(image, severity):
-    found = findings(cluster(tools=(Tool(ToolPlace.IMAGE, image),)), "tool", Method("manual"))
+    found = findings(cluster(tools=(RestoreTool(ToolLocation.IMAGE, image),)), "tool", RestoreMethod("manual"))
     assert {finding.severity for finding in found} == {severity}
 
 

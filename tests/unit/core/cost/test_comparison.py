@@ -5,8 +5,14 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.core.cost.comparison import Comparison, lost_s, per_resource, returning_volumes, unseen
-from orchestrator.core.model.cost import Change, Changes, ResourceCost
+from orchestrator.core.cost.comparison import (
+    KeyComparison,
+    deleted_volumes,
+    explain_no_comparison,
+    lost_history_s,
+    merge_namespaces,
+)
+from orchestrator.core.model.cost import ChangeKind, Changes, ResourceCost
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.kubernetes.contents import ContentsReader
 from tests.support.builders import altered, masters
@@ -21,7 +27,7 @@ def compare(
     index = KeyIndex()
     for key, revision in then.items():
         index.add(f"/registry/{key}".encode(), memoryview(b""), revision)
-    comparison = Comparison(index, "/registry/", at, every_name=every_name)
+    comparison = KeyComparison(index, "/registry/", at, all_names=every_name)
     for key, revision in sorted(now.items()):
         comparison.add(f"/registry/{key}".encode(), revision)
     return comparison.result(live_at)
@@ -30,7 +36,8 @@ def compare(
 def names_by_change(rows: Rows) -> dict[str, set[str]]:
     """Return `RESOURCE NAME` of every object, by kind of change."""
     return {
-        change.value: {f"{row.resource} {name}" for row in rows for name in row.of(change).names} for change in Change
+        change.value: {f"{row.resource} {name}" for row in rows for name in row.changes(change).names}
+        for change in ChangeKind
     }
 
 
@@ -105,7 +112,7 @@ def test_only_first_names_are_kept() -> None:
     volumes, pods_a, _ = rows
     assert pods_a.created == Changes(total=9, names=("a/0", "a/1", "a/2"))
     assert (volumes.created.total, len(volumes.created.names)) == (30, 20)
-    assert [(row.resource, row.namespace, row.created.total) for row in per_resource(rows)] == [
+    assert [(row.resource, row.namespace, row.created.total) for row in merge_namespaces(rows)] == [
         ("persistentvolumes", "", 30),
         ("pods", "", 18),
     ]
@@ -117,18 +124,18 @@ def test_returning_volumes_have_handles() -> None:
     key = b"/registry/persistentvolumes/pv-1"
     reader.add(key, pair_of(key, value, 5), 5)
     _, rows = compare({"persistentvolumes/pv-1": 5, "persistentvolumes/pv-2": 6}, {})
-    assert returning_volumes(rows, reader.result()) == ("pv-1 (ebs.csi.aws.com vol-0a)", "pv-2")
+    assert deleted_volumes(rows, reader.result()) == ("pv-1 (ebs.csi.aws.com vol-0a)", "pv-2")
 
 
 def test_seconds_lost_since_newest_renewal() -> None:
     contents = ContentsReader().result()
-    assert lost_s(contents, 0.0) is None
+    assert lost_history_s(contents, 0.0) is None
     renewed = contents.model_copy(update={"newest_renewal_utc": "1970-01-01T01:00:00.500000+00:00"})
-    assert (lost_s(renewed, 3700.0), lost_s(renewed, 5.0)) == (100, 0)
+    assert (lost_history_s(renewed, 3700.0), lost_history_s(renewed, 5.0)) == (100, 0)
 
 
 def test_without_answers_last_write_comes_from_files() -> None:
     views = masters()
-    assert "last wrote" not in unseen(views)
+    assert "last wrote" not in explain_no_comparison(views)
     views["master-2"] = altered(views["master-2"], data_written_s=1763845177)
-    assert unseen(views).endswith("at 2025-11-22T20:59:37Z (clock of master-2)")
+    assert explain_no_comparison(views).endswith("at 2025-11-22T20:59:37Z (clock of master-2)")

@@ -5,15 +5,15 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import check_all
-from orchestrator.core.hosts.completion import as_planned, complete
+from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import Kubelet, parse_kubelet
-from orchestrator.core.hosts.static_pods import Part
-from orchestrator.core.hosts.trust import Certificate, StartNeeds
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent
+from orchestrator.core.hosts.trust import Certificate, StartRequirements
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.plans.services import units_of
+from orchestrator.core.plans.services import managed_units
 from orchestrator.distros import KUBLR
-from orchestrator.distros.control_kublr import unfit
+from orchestrator.distros.control_kublr import check_stoppable
 from tests.support.builders import PODS, altered, inventory, masters, plan
 
 BOTH = {"docker.service": "active", "containerd.service": "active"}
@@ -25,7 +25,7 @@ def master(**changes):
 
 
 def completed(view, nodes=None, cluster=None):
-    return complete(cluster or inventory(), {view.host: view}, nodes or {}).host(view.host)
+    return complete_inventory(cluster or inventory(), {view.host: view}, nodes or {}).host(view.host)
 
 
 @pytest.mark.parametrize(
@@ -45,26 +45,28 @@ def test_runtime_is_the_one_that_runs_the_pods(facts, installed, runtime):
     view = master(kubelet=parse_kubelet(facts), runtimes=installed)
     host = completed(view)
     assert host.units.runtime == runtime
-    assert ("docker.service" in units_of(KUBLR, host)) is (runtime == "docker")
-    assert list(unfit(inventory().host("master-1"), view)) == []
-    assert KUBLR.look_at_host(host) == KUBLR.look_at_host(inventory().host("master-1")), "or a saved plan is stale"
+    assert ("docker.service" in managed_units(KUBLR, host)) is (runtime == "docker")
+    assert list(check_stoppable(inventory().host("master-1"), view)) == []
+    assert KUBLR.host_query(host) == KUBLR.host_query(inventory().host("master-1")), "or a saved plan is stale"
 
 
 def test_pods_on_two_runtimes_block():
-    (finding,) = unfit(inventory().host("master-1"), master(kubelet=Kubelet(running_on=("docker", "containerd"))))
+    (finding,) = check_stoppable(
+        inventory().host("master-1"), master(kubelet=Kubelet(running_on=("docker", "containerd")))
+    )
     assert (finding.name, finding.severity) == ("runtime", Severity.BLOCK)
 
 
 def test_docker_that_runs_no_pod_does_not_hide_a_containerd_that_is_down():
     view = master(kubelet=Kubelet(configured_for="containerd"), runtimes=BOTH | {"containerd.service": "failed"})
-    cluster = complete(inventory(), {"master-1": view}, {})
+    cluster = complete_inventory(inventory(), {"master-1": view}, {})
     assert "runtime-down" in {finding.name for finding in check_all(cluster, None, {"master-1": view}, frozenset())}
 
 
 def test_undo_uses_the_runtime_that_the_run_has_held():
     held = master(kubelet=Kubelet(ran_on=("containerd",)), hold="some-run")
-    current = complete(inventory(), {"master-1": held}, {})
-    assert as_planned(current, plan().inventory, {"master-1": held}).host("master-1").units.runtime == "docker"
+    current = complete_inventory(inventory(), {"master-1": held}, {})
+    assert complete_from_plan(current, plan().inventory, {"master-1": held}).host("master-1").units.runtime == "docker"
 
 
 @pytest.mark.parametrize(
@@ -112,10 +114,11 @@ def test_expired_kubelet_certificate_of_a_worker_is_a_finding():
 )
 def test_login_is_found_or_its_lack_is_reported(logins, kubeconfig, severity, words):
     pods = tuple(
-        replace(pod, flags=(("kubeconfig", MANAGER),)) if pod.part is Part.CONTROLLER_MANAGER else pod for pod in PODS
+        replace(pod, flags=(("kubeconfig", MANAGER),)) if pod.part is ControlPlaneComponent.CONTROLLER_MANAGER else pod
+        for pod in PODS
     )
-    view = master(pods=pods, needs=StartNeeds(logins=logins))
-    cluster = complete(inventory(), {"master-1": view}, {})
+    view = master(pods=pods, needs=StartRequirements(logins=logins))
+    cluster = complete_inventory(inventory(), {"master-1": view}, {})
     (finding,) = (
         found for found in check_all(cluster, None, {"master-1": view}, frozenset()) if found.name == "api-login"
     )

@@ -6,11 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.hosts.discovery import Hosts, hosts_of, members_of, never_started, nodes_look, read_nodes
-from orchestrator.core.hosts.parse_member import parse_live
+from orchestrator.core.hosts.discovery import (
+    DiscoveredHosts,
+    discover_hosts,
+    known_members,
+    nodes_query,
+    read_nodes,
+    unstarted_member_notes,
+)
+from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.nodes import Node
 from tests.support.builders import altered, masters
 from tests.unit.distros.recordings import recorded
@@ -20,9 +27,9 @@ MASTERS = tuple(Node(f"cp-{last}", "True", f"10.20.0.1{last}", is_control_plane=
 WORKER = Node("node-1", "True", "10.20.0.21")
 
 
-def found(*nodes: Node, view: object = VIEW) -> Hosts:
+def found(*nodes: Node, view: object = VIEW) -> DiscoveredHosts:
     assert isinstance(view, type(VIEW))
-    return hosts_of(view, "203.0.113.7", members_of(view), nodes)
+    return discover_hosts(view, "203.0.113.7", known_members(view), nodes)
 
 
 def test_masters_have_the_names_of_their_nodes_and_the_first_one_the_typed_address() -> None:
@@ -51,17 +58,17 @@ def test_api_servers_on_hosts_of_their_own() -> None:
 
 def test_a_master_that_is_down_tells_the_members_of_its_configuration() -> None:
     down = masters()["master-1"]
-    assert members_of(down) == {f"etcd{index}": (f"https://etcd{index}.kublr.local:2380",) for index in range(3)}
+    assert known_members(down) == {f"etcd{index}": (f"https://etcd{index}.kublr.local:2380",) for index in range(3)}
 
 
 def test_a_failed_look_at_nodes_says_why() -> None:
-    with pytest.raises(AnswerError, match="cut"):
+    with pytest.raises(ResponseError, match="cut"):
         read_nodes(Output(None, failure=Failure.UNREACHABLE, detail="the line was cut"))
     page = b'HTTP/1.1 200 OK\r\n\r\n{"header":{"revision":"9"},"count":"70","kvs":[{"key":"L3gvbm9kZS0x","value":""}]}'
     assert read_nodes(Output(0, page)) == ((), "node-1")
-    with pytest.raises(AnswerError, match="the same page again"):
+    with pytest.raises(ResponseError, match="the same page again"):
         read_nodes(Output(0, page), "node-1")
-    assert nodes_look(VIEW).values["first"] != nodes_look(VIEW, "node-1").values["first"]
+    assert nodes_query(VIEW).values["first"] != nodes_query(VIEW, "node-1").values["first"]
 
 
 def test_members_that_never_started_are_told_and_are_no_masters() -> None:
@@ -69,8 +76,8 @@ def test_members_that_never_started_are_told_and_are_no_masters() -> None:
     facts = recorded("master")
     head, body = facts["peer_members"].split("[", 1)
     added = "".join(f'{{"id":{number},"peerURLs":["{url}"]}},' for number, url in enumerate(urls, 1))
-    live = parse_live(facts | {"peer_members": f"{head}[{added}{body}"})
+    live = parse_live_member(facts | {"peer_members": f"{head}[{added}{body}"})
     assert live is not None
     assert len(live.members) == 5
     assert [host.name for host in found(view=altered(VIEW, live=live)).masters] == ["etcd0", "etcd1", "etcd2"]
-    assert all(url in told for url, told in zip(urls, never_started(live.members), strict=True))
+    assert all(url in told for url, told in zip(urls, unstarted_member_notes(live.members), strict=True))

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.hostsfile import block_for, missing_names, peer_names, removable
-from orchestrator.core.hosts.network import is_address, name_of, peer_address, peer_addresses, port_of
+from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, hosts_file_block, missing_names, peer_names
+from orchestrator.core.hosts.network import is_address, peer_address, peer_addresses, url_host, url_port
 from orchestrator.core.hosts.sockets import socket_pattern
 from orchestrator.core.inventory.inventory import Host
 from tests.support.builders import altered, inventory, masters
@@ -27,7 +27,7 @@ from tests.support.builders import altered, inventory, masters
     ],
 )
 def test_what_a_url_names(url: str, name: str, port: int) -> None:
-    assert (name_of(url), port_of(url)) == (name, port)
+    assert (url_host(url), url_port(url)) == (name, port)
 
 
 @pytest.mark.parametrize(
@@ -112,18 +112,18 @@ def test_names_that_a_master_lacks() -> None:
 
 
 def test_the_lines_between_our_markers() -> None:
-    assert block_for({"b": "10.0.0.2", "a": "10.0.0.1"}) == "10.0.0.1\ta\n10.0.0.2\tb"
+    assert hosts_file_block({"b": "10.0.0.2", "a": "10.0.0.1"}) == "10.0.0.1\ta\n10.0.0.2\tb"
 
 
 def test_when_the_lines_may_be_removed_again() -> None:
     down, quorum = masters()["master-1"], masters(quorum=True)["master-1"]
-    assert not removable(down, NAMES)
-    assert removable(quorum, NAMES)  # peers were reached without them
+    assert not can_remove_hosts_block(down, NAMES)
+    assert can_remove_hosts_block(quorum, NAMES)  # peers were reached without them
     assert down.member.config is not None
     knows = altered(down, config=replace(down.member.config, aliases=dict.fromkeys(NAMES, "10.20.0.11")))
-    assert removable(knows, NAMES)  # the pod knows the names by itself
-    assert not removable(knows, NAMES | {"etcd9.kublr.local": "10.20.0.19"})
-    assert not removable(altered(down, config=None), {})
+    assert can_remove_hosts_block(knows, NAMES)  # the pod knows the names by itself
+    assert not can_remove_hosts_block(knows, NAMES | {"etcd9.kublr.local": "10.20.0.19"})
+    assert not can_remove_hosts_block(altered(down, config=None), {})
 
 
 def test_the_kernels_own_writing() -> None:

@@ -8,10 +8,10 @@ import pytest
 
 from orchestrator.adapters.config.drafts import load_draft
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.core.inventory.ansible import draft_of
+from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost
-from orchestrator.core.inventory.kinds import is_ansible
+from orchestrator.core.inventory.file_kinds import is_ansible
 from orchestrator.core.inventory.login import Login
 from orchestrator.distros.installers import guess_from_ansible
 from orchestrator.errors import UsageError
@@ -97,7 +97,7 @@ LISTED = json.dumps(
 def drafted(text: str, name: str = "prod") -> tuple[Draft, tuple[str, ...]]:
     data = read_yaml(text, as_ansible=True).data
     assert is_ansible(text, data)
-    return draft_of(read_groups(text, data), name, "kubeadm")
+    return draft_from_ansible(read_groups(text, data), name, "kubeadm")
 
 
 @pytest.mark.parametrize("text", [INI, YAML, LISTED], ids=["ini", "yaml", "json"])
@@ -155,8 +155,8 @@ def logins(text: str) -> dict[str, str]:
     """Return each host's route in the written file, as `ssh -J` takes it."""
     inventory = load_draft(drafted(text)[0], "test")
     return {
-        host.name: ",".join(f"{hop.user}@{hop.address}:{hop.port}" for hop in (*inventory.jumps(host), host))
-        for host in (*inventory.stopped, *inventory.workers)
+        host.name: ",".join(f"{hop.user}@{hop.address}:{hop.port}" for hop in (*inventory.bastions_to(host), host))
+        for host in (*inventory.hosts_to_stop, *inventory.workers)
     }
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name, text_of
+from orchestrator.core.inventory.draft import Draft, DraftHost, derive_cluster_name, distinctive_name, render_draft
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.inventory.login import Login, parse_login
 from orchestrator.core.inventory.parser import parse_inventory
@@ -20,12 +20,12 @@ MASTERS = (DraftHost("cp-1", "203.0.113.7", KEY), DraftHost("cp-2", "fd00::12"),
 
 
 def read(draft: Draft) -> Inventory:
-    return parse_inventory(read_yaml(text_of(draft, read_templates())), "x.yml", DISTROS)
+    return parse_inventory(read_yaml(render_draft(draft, read_templates())), "x.yml", DISTROS)
 
 
 @pytest.mark.parametrize("distribution", DISTROS)
 def test_the_file_reads_as_the_draft(distribution: str) -> None:
-    apart = (DraftHost("api-1", "10.0.0.9"),) if DISTROS[distribution].api_apart else ()
+    apart = (DraftHost("api-1", "10.0.0.9"),) if DISTROS[distribution].allows_separate_api_hosts else ()
     workers = (DraftHost("node-1", "10.0.0.21"),)
     found = read(Draft("prod", distribution, Login("ops", "cp-1", 2222), "/home/ops/a key", MASTERS, apart, workers))
     assert (found.cluster, found.distribution) == ("prod", distribution)
@@ -40,12 +40,12 @@ def test_the_file_reads_as_the_draft(distribution: str) -> None:
 
 def test_characters_that_only_yaml_minds_are_escaped() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "/a\x85b\x7f", MASTERS[:1])
-    assert '"/a\\U00000085b\\U0000007f"' in text_of(draft, read_templates())
+    assert '"/a\\U00000085b\\U0000007f"' in render_draft(draft, read_templates())
 
 
 def test_file_says_what_starts_etcd() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1], etcd="a unit of systemd")
-    assert "distribution: kubeadm   # etcd is a unit of systemd\n" in text_of(draft, read_templates())
+    assert "distribution: kubeadm   # etcd is a unit of systemd\n" in render_draft(draft, read_templates())
     assert read(draft) == read(replace(draft, etcd=""))
 
 
@@ -73,7 +73,7 @@ def test_names_of_hosts_cannot_add_keys() -> None:
     ],
 )
 def test_the_cluster_is_named_after_its_masters(names: tuple[str, ...], cluster: str) -> None:
-    assert cluster_name(tuple(DraftHost(name, "x") for name in names)) == cluster
+    assert derive_cluster_name(tuple(DraftHost(name, "x") for name in names)) == cluster
 
 
 @pytest.mark.parametrize(

@@ -157,8 +157,8 @@ def test_jumps_go_from_outer_to_inner_bastion(tmp_path: Path) -> None:
     )
     inventory = load_inventory(file)
     first, second = inventory.masters
-    assert [host.name for host in inventory.jumps(first)] == ["outer", "inner"]
-    assert inventory.jumps(second) == ()
+    assert [host.name for host in inventory.bastions_to(first)] == ["outer", "inner"]
+    assert inventory.bastions_to(second) == ()
     assert [host.role for host in inventory.hosts] == [Role.MASTER] * 2 + [Role.BASTION] * 2
 
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.plan import StrategyName
-from orchestrator.core.model.step_name import PhaseName, StepName, part_of, phase_of, step_name
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_name_with_part, step_phase
 from tests.support.builders import altered, masters, plan
 
 PLANS = Path(__file__).parents[4] / "orchestrator" / "core" / "plans"
@@ -33,16 +33,16 @@ def test_name_is_read_without_its_part(text: str, name: StepName | None) -> None
 
 
 def test_part_names_one_of_several_steps() -> None:
-    name = part_of(StepName.DOWN_UNIT, "docker.socket")
+    name = step_name_with_part(StepName.DOWN_UNIT, "docker.socket")
     assert (name, step_name(name)) == ("down.unit.docker.socket", StepName.DOWN_UNIT)
 
 
 def test_phase_is_known_even_for_unknown_verb() -> None:
-    assert (phase_of("stop.something"), phase_of("stopped.unit")) == (PhaseName.STOP, None)
+    assert (step_phase("stop.something"), step_phase("stopped.unit")) == (PhaseName.STOP, None)
 
 
 def test_every_name_has_a_phase() -> None:
-    assert all(phase_of(name) for name in StepName)
+    assert all(step_phase(name) for name in StepName)
 
 
 def test_hold_alone_starts_no_outage() -> None:
@@ -52,7 +52,7 @@ def test_hold_alone_starts_no_outage() -> None:
 
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
 def test_every_step_of_plan_has_name_of_list(strategy: StrategyName) -> None:
-    tool = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
     made = plan(views={name: altered(view, tools=(tool,)) for name, view in masters().items()}, strategy=strategy)
     assert [step.id for phase in made.phases for step in phase.steps if step_name(step.name) is None] == []
 

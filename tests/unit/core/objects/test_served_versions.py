@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.served_versions import definition_v1, in_served_version
+from orchestrator.core.objects.served_versions import convert_crd_to_v1, to_served_version
 
 CLAIM = {"apiVersion": "resource.k8s.io/v1beta2", "kind": "ResourceClaim"}
 
@@ -14,10 +14,10 @@ def group(*versions: str) -> ApiResponse:
 
 
 def test_an_object_changes_its_version_only_if_it_must() -> None:
-    assert in_served_version(CLAIM, group("v1", "v1beta2")) == CLAIM
-    assert in_served_version(CLAIM, group("v1"))["apiVersion"] == "resource.k8s.io/v1"
-    assert in_served_version(CLAIM, ApiResponse(404)) == CLAIM
-    assert in_served_version({"apiVersion": "v1"}, None) == {"apiVersion": "v1"}
+    assert to_served_version(CLAIM, group("v1", "v1beta2")) == CLAIM
+    assert to_served_version(CLAIM, group("v1"))["apiVersion"] == "resource.k8s.io/v1"
+    assert to_served_version(CLAIM, ApiResponse(404)) == CLAIM
+    assert to_served_version({"apiVersion": "v1"}, None) == {"apiVersion": "v1"}
 
 
 def test_a_definition_says_for_each_version_what_it_said_for_all() -> None:
@@ -42,7 +42,7 @@ def test_a_definition_says_for_each_version_what_it_said_for_all() -> None:
             },
         },
     }
-    assert definition_v1(stored) == {
+    assert convert_crd_to_v1(stored) == {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {"name": "widgets.example.com"},
@@ -64,4 +64,4 @@ def test_a_definition_says_for_each_version_what_it_said_for_all() -> None:
             },
         },
     }
-    assert definition_v1(CLAIM) == CLAIM
+    assert convert_crd_to_v1(CLAIM) == CLAIM

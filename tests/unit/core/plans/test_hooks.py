@@ -8,18 +8,25 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
-from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
-from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Answer
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, ProbeAnswer
 from orchestrator.core.model.plan import Pause, Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.undo import abort, rollback
-from orchestrator.core.plans.undo.target import Left, Undone
-from orchestrator.core.plans.volumes import ANSWER_FLAG, FACTS
-from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.progress import Before, failure_of, is_confirmed, judge_past, records_of, refusal
-from orchestrator.core.runs.result import StepEnd
-from orchestrator.core.runs.status import State, forgotten, phase_states
+from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
+from orchestrator.core.plans.volumes import PLAN_PATH_ENV, VOLUMES_DONE_OPTION
+from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.runs.progress import (
+    PriorResult,
+    is_confirmed,
+    judge_past,
+    records_for_step,
+    rerun_refusal,
+    step_failure_error,
+)
+from orchestrator.core.runs.result import StepResult
+from orchestrator.core.runs.status import ProgressState, missing_markers, phase_states
 from orchestrator.distros import KUBLR
 from orchestrator.errors import NextStep, suggest_command
 from orchestrator.frozen import canonical_json
@@ -69,7 +76,7 @@ def test_a_hook_on_the_masters_is_an_act_of_each() -> None:
         "ORCHESTRATOR_NODE": "master-2",
         "ORCHESTRATOR_MEMBER": "etcd1",
         "ORCHESTRATOR_DATA": DATA,
-        FACTS: f"/var/lib/orchestrator/{RUN}/plan.json",
+        PLAN_PATH_ENV: f"/var/lib/orchestrator/{RUN}/plan.json",
     }
     assert isinstance(steps[1].act, Hook)
     command = made.command(steps[1].act)
@@ -90,7 +97,7 @@ def test_a_hook_on_the_laptop_is_one_step() -> None:
     assert (step.id, step.rerunnable) == ("volumes.hook/master-1", True)
     assert isinstance(step.act, LocalHook)
     assert step.act.argv == ARGV
-    assert FACTS not in step.act.env, "only the laptop that runs it knows where"
+    assert PLAN_PATH_ENV not in step.act.env, "only the laptop that runs it knows where"
 
 
 @pytest.mark.parametrize("place", HookPlace)
@@ -120,31 +127,31 @@ def test_a_lost_master_takes_nothing_of_a_hook_with_it() -> None:
 # --- what takes it back -----------------------------------------------------------------------------------
 
 
-def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> Undone:
+def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> UndoTarget:
     """RUN, whose hook has begun on these hosts under that name."""
     cluster, views = inventory(volumes=hook), masters()
     records = {host: [ActionRecord("stop.hold", 1, ActionState.ENDED, 0)] for host in MASTERS}
     for host, name in begun.items():
         records[host].append(ActionRecord(name, 1, ActionState.DIED))
-    return Undone(
+    return UndoTarget(
         plan=plan(cluster, views),
         inventory=cluster,
-        views=views,
+        facts_by_host=views,
         distro=KUBLR,
         run=UNDO_RUN,
         laptop=LAPTOP,
         records=records,
-        left={host: Left("whole") for host in MASTERS},
+        leftovers={host: RunLeftovers("whole") for host in MASTERS},
     )
 
 
-def undo_steps(made: Undone, kind: str = "abort") -> tuple[Step, ...]:
+def undo_steps(made: UndoTarget, kind: str = "abort") -> tuple[Step, ...]:
     if kind == "rollback":
         started = {
             host: [*it, ActionRecord("start.lift", 1, ActionState.ENDED, 0)] for host, it in made.records.items()
         }
         made = replace(made, records=started)
-    phases = rollback.rollback(made) if kind == "rollback" else abort.abort(made)
+    phases = rollback.plan_rollback(made) if kind == "rollback" else abort.plan_abort(made)
     return next((phase.steps for phase in phases if phase.name is PhaseName.VOLUMES), ())
 
 
@@ -156,12 +163,12 @@ def test_it_is_taken_back_where_it_has_begun(kind: str) -> None:
     assert told["ORCHESTRATOR_KIND"] == kind
     assert (told["ORCHESTRATOR_UNDOES"], told["ORCHESTRATOR_RUN"]) == (RUN, UNDO_RUN)
     assert told["ORCHESTRATOR_MASTERS"] == "master-1 master-2 master-3"
-    assert told[FACTS] == f"/var/lib/orchestrator/{UNDO_RUN}/plan.json"
+    assert told[PLAN_PATH_ENV] == f"/var/lib/orchestrator/{UNDO_RUN}/plan.json"
     assert {step.act.argv for step in steps if isinstance(step.act, Hook)} == {BACK}
 
 
 def test_one_that_was_only_about_to_begin_on_the_laptop_is_taken_back() -> None:
-    (step,) = undo_steps(undone(policy(HookPlace.LAPTOP), {"master-3": f"volumes.hook{BEGUN}"}))
+    (step,) = undo_steps(undone(policy(HookPlace.LAPTOP), {"master-3": f"volumes.hook{BEGUN_SUFFIX}"}))
     assert isinstance(step.act, LocalHook)
     assert (step.host, step.act.argv) == ("master-3", BACK)
 
@@ -169,7 +176,7 @@ def test_one_that_was_only_about_to_begin_on_the_laptop_is_taken_back() -> None:
 def test_without_an_undo_the_operator_is_asked() -> None:
     (step,) = undo_steps(undone(policy(HookPlace.MASTERS, undo=None), {"master-2": "volumes.hook"}))
     assert isinstance(step.act, Pause)
-    assert step.act.answer_flag == ANSWER_FLAG
+    assert step.act.answer_flag == VOLUMES_DONE_OPTION
 
 
 @pytest.mark.parametrize("hook", [policy(HookPlace.MASTERS), policy(HookPlace.LAPTOP), Volumes.PAUSE, Volumes.NONE])
@@ -189,70 +196,73 @@ def ended(attempt: int, code: int) -> ActionRecord:
 
 
 def begun(attempt: int, state: ActionState = ENDED) -> ActionRecord:
-    return ActionRecord(f"volumes.hook{BEGUN}", attempt, state, 0)
+    return ActionRecord(f"volumes.hook{BEGUN_SUFFIX}", attempt, state, 0)
 
 
 @pytest.mark.parametrize(
     ("records", "before"),
     [
-        ((), Before.NEVER),
-        ((ActionRecord("volumes.hook", 1, WAITING),), Before.NEVER),
-        ((ended(1, 0),), Before.DONE),
-        ((ended(1, 3),), Before.FAILED),
-        ((ended(1, 127),), Before.FAILED),  # no such program: it did nothing
-        ((ended(1, 124),), Before.DIED),  # its time was over
-        ((ended(1, 137),), Before.DIED),  # SIGKILL
-        ((ActionRecord("volumes.hook", 1, DIED),), Before.DIED),
-        ((ended(1, 3), ActionRecord("volumes.hook", 2, DIED)), Before.DIED),
-        ((ended(2, 0), ActionRecord("volumes.hook", 1, DIED)), Before.DONE),  # the operator's word
+        ((), PriorResult.NEVER),
+        ((ActionRecord("volumes.hook", 1, WAITING),), PriorResult.NEVER),
+        ((ended(1, 0),), PriorResult.DONE),
+        ((ended(1, 3),), PriorResult.FAILED),
+        ((ended(1, 127),), PriorResult.FAILED),  # no such program: it did nothing
+        ((ended(1, 124),), PriorResult.DIED),  # its time was over
+        ((ended(1, 137),), PriorResult.DIED),  # SIGKILL
+        ((ActionRecord("volumes.hook", 1, DIED),), PriorResult.DIED),
+        ((ended(1, 3), ActionRecord("volumes.hook", 2, DIED)), PriorResult.DIED),
+        ((ended(2, 0), ActionRecord("volumes.hook", 1, DIED)), PriorResult.DONE),  # the operator's word
     ],
 )
-def test_only_what_a_hook_says_itself_counts(records: tuple[ActionRecord, ...], before: Before) -> None:
+def test_only_what_a_hook_says_itself_counts(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
     assert judge_past(HOOK_STEP, records) is before
 
 
 @pytest.mark.parametrize(
     ("records", "before"),
     [
-        ((begun(1, WAITING),), Before.NEVER),
-        ((begun(1),), Before.DIED),
-        ((begun(1), ended(1, 0)), Before.DONE),
-        ((begun(1), begun(1), ended(1, 0)), Before.DONE),  # one master was told of its end before the laptop died
-        ((begun(1), ended(1, 3)), Before.FAILED),
-        ((begun(1), ended(1, 3), begun(2)), Before.DIED),
-        ((begun(1), ended(2, 0)), Before.DONE),
+        ((begun(1, WAITING),), PriorResult.NEVER),
+        ((begun(1),), PriorResult.DIED),
+        ((begun(1), ended(1, 0)), PriorResult.DONE),
+        ((begun(1), begun(1), ended(1, 0)), PriorResult.DONE),  # one master was told of its end before the laptop died
+        ((begun(1), ended(1, 3)), PriorResult.FAILED),
+        ((begun(1), ended(1, 3), begun(2)), PriorResult.DIED),
+        ((begun(1), ended(2, 0)), PriorResult.DONE),
     ],
 )
-def test_a_hook_on_a_laptop_that_began_and_did_not_end(records: tuple[ActionRecord, ...], before: Before) -> None:
+def test_a_hook_on_a_laptop_that_began_and_did_not_end(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
     assert judge_past(LOCAL_STEP, records) is before
 
 
 def test_every_master_can_tell_of_a_hook_on_the_laptop() -> None:
     records = {"master-1": (), "master-2": (begun(1), ended(1, 0)), "master-3": (begun(1),)}
-    assert judge_past(LOCAL_STEP, records_of(LOCAL_STEP, records)) is Before.DONE
-    assert judge_past(HOOK_STEP, records_of(HOOK_STEP, records)) is Before.NEVER
+    assert judge_past(LOCAL_STEP, records_for_step(LOCAL_STEP, records)) is PriorResult.DONE
+    assert judge_past(HOOK_STEP, records_for_step(HOOK_STEP, records)) is PriorResult.NEVER
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
 def test_it_runs_again_where_it_said_that_it_failed(step: Step) -> None:
-    assert [bool(refusal(step, past)) for past in Before] == [False, False, False, True]
+    assert [bool(rerun_refusal(step, past)) for past in PriorResult] == [False, False, False, True]
     again = step.model_copy(update={"rerunnable": True})
-    assert not any(refusal(again, past) for past in Before)
+    assert not any(rerun_refusal(again, past) for past in PriorResult)
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
 def test_the_operators_word_stands_only_for_what_has_begun(step: Step) -> None:
-    answers = frozenset((ANSWER_FLAG,))
-    assert [past for past in Before if is_confirmed(step, past, answers)] == [Before.FAILED, Before.DIED]
-    assert not any(is_confirmed(step, past, frozenset()) for past in Before)
+    answers = frozenset((VOLUMES_DONE_OPTION,))
+    assert [past for past in PriorResult if is_confirmed(step, past, answers)] == [PriorResult.FAILED, PriorResult.DIED]
+    assert not any(is_confirmed(step, past, frozenset()) for past in PriorResult)
 
 
 def test_a_hook_that_is_about_to_begin_opens_its_phase() -> None:
     made = hooked(HookPlace.LAPTOP)
     records = {host: [begun(1)] for host in MASTERS}
-    assert made.phases[open_phase(made, [begun(1)])].name is PhaseName.VOLUMES
-    phase_state = phase_states(made, records)[open_phase(made, [begun(1)])]
-    assert (phase_state.state, phase_state.reasons) == (State.DOUBT, {"master-1": "volumes.hook began but did not end"})
+    assert made.phases[last_started_phase(made, [begun(1)])].name is PhaseName.VOLUMES
+    phase_state = phase_states(made, records)[last_started_phase(made, [begun(1)])]
+    assert (phase_state.state, phase_state.reasons) == (
+        ProgressState.DOUBT,
+        {"master-1": "volumes.hook began but did not end"},
+    )
 
 
 def test_a_hook_whose_end_one_master_alone_knows_is_not_forgotten() -> None:
@@ -264,13 +274,13 @@ def test_a_hook_whose_end_one_master_alone_knows_is_not_forgotten() -> None:
     }
     done["master-2"].append(ended(1, 0))
     done["master-3"].append(ActionRecord("start.lift", 1, ENDED, 0))
-    assert forgotten(made, done) == {}
+    assert missing_markers(made, done) == {}
 
 
 # --- what leads on ----------------------------------------------------------------------------------------
 
-AGAIN = (f"; `resume` runs it again, and with {ANSWER_FLAG} skips it as done", suggest_command("resume", "r1"))
-LOOK = (f"; check what it did, and resume with {ANSWER_FLAG} once its work is done", None)
+AGAIN = (f"; `resume` runs it again, and with {VOLUMES_DONE_OPTION} skips it as done", suggest_command("resume", "r1"))
+LOOK = (f"; check what it did, and resume with {VOLUMES_DONE_OPTION} once its work is done", None)
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
@@ -284,18 +294,18 @@ LOOK = (f"; check what it did, and resume with {ANSWER_FLAG} once its work is do
     ],
 )
 def test_the_command_after_a_hook(step: Step, outcome: ActionOutcome, following: tuple[str, NextStep | None]) -> None:
-    found = failure_of(PhaseName.VOLUMES, [StepEnd.failed(step, outcome)], "r1")
+    found = step_failure_error(PhaseName.VOLUMES, [StepResult.from_failed_action(step, outcome)], "r1")
     words, command = following
     assert (found.exit_code, found.next_step) == (10, command)
     assert found.message.endswith(words)
 
 
 def test_the_command_after_a_hook_in_doubt() -> None:
-    refused = StepEnd(HOOK_STEP, False, Answer.NO, refusal(HOOK_STEP, Before.DIED))
-    failed = StepEnd.failed(HOOK_STEP, ActionOutcome(ActionResult.FAILED, 3))
-    found = failure_of(PhaseName.VOLUMES, [failed, refused], "r1")
+    refused = StepResult(HOOK_STEP, False, ProbeAnswer.NO, rerun_refusal(HOOK_STEP, PriorResult.DIED))
+    failed = StepResult.from_failed_action(HOOK_STEP, ActionOutcome(ActionResult.FAILED, 3))
+    found = step_failure_error(PhaseName.VOLUMES, [failed, refused], "r1")
     assert found.message.endswith("\n" + LOOK[0].removeprefix("; "))
     assert found.next_step is None
     again = HOOK_STEP.model_copy(update={"rerunnable": True})
-    died = StepEnd.failed(again, ActionOutcome(ActionResult.DIED))
-    assert failure_of(PhaseName.VOLUMES, [died], "r1").message.endswith(AGAIN[0])
+    died = StepResult.from_failed_action(again, ActionOutcome(ActionResult.DIED))
+    assert step_failure_error(PhaseName.VOLUMES, [died], "r1").message.endswith(AGAIN[0])

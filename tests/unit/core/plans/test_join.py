@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import WAL_BYTES
-from orchestrator.core.checks.member import check_join, room_to_join
+from orchestrator.core.checks.join import check_join, check_join_disk_space
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Judge, Order
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.join import Join
+from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.distros import KUBEADM, KUBLR
 from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters
 
@@ -141,7 +141,7 @@ def with_disks(
 
 
 def refused(seen: Mapping[str, HostFacts], *, aided: bool = False) -> list[str]:
-    found = tuple(room_to_join(inventory().host(FAILED), seen, aided=aided))
+    found = tuple(check_join_disk_space(inventory().host(FAILED), seen, aided=aided))
     assert {(it.name, it.severity, it.host, it.can_override) for it in found} <= {
         ("disk", Severity.BLOCK, FAILED, False)
     }
@@ -193,7 +193,7 @@ def test_a_volume_that_is_not_there_is_no_matter_of_room() -> None:
 
 def test_nothing_stops_and_only_that_member_is_touched() -> None:
     seen = views(FAILED)
-    phases = Join(inventory(), seen, KUBLR, RUN, LAPTOP, FAILED).phases()
+    phases = JoinPlanner(inventory(), seen, KUBLR, RUN, LAPTOP, FAILED).phases()
     names = [PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.COMMIT, PhaseName.START, PhaseName.RELEASE]
     assert [phase.name for phase in phases] == names
     by_name = {phase.name: phase for phase in phases}
@@ -209,7 +209,7 @@ def test_nothing_stops_and_only_that_member_is_touched() -> None:
 
 def test_without_an_agent_the_member_alone_is_stopped_and_joins_before_its_service_starts() -> None:
     seen = views(FAILED)
-    phases = {it.name: it for it in Join(inventory(), seen, KUBEADM, RUN, LAPTOP, FAILED).phases()}
+    phases = {it.name: it for it in JoinPlanner(inventory(), seen, KUBEADM, RUN, LAPTOP, FAILED).phases()}
     assert list(phases) == [
         *(PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.STOP, PhaseName.DOWN),
         *(PhaseName.KEEP, PhaseName.COMMIT, PhaseName.START, PhaseName.API, PhaseName.RELEASE),
@@ -235,7 +235,7 @@ def test_without_an_agent_the_member_alone_is_stopped_and_joins_before_its_servi
 
 def test_authentication_blocks_before_the_member_is_stopped() -> None:
     seen = {
-        name: altered(view, live=view.member.live and replace(view.member.live, wants_user=True))
+        name: altered(view, live=view.member.live and replace(view.member.live, requires_user=True))
         for name, view in listing("etcd0", "etcd2").items()
     }
     assert [it.name for it in check_join(seen, FAILED, aided=False)] == ["etcd-auth"]

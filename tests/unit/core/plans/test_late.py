@@ -7,15 +7,15 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Phase
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.undo.target import Left, Undone
-from orchestrator.core.runs.late import marker_of
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
+from orchestrator.core.runs.late import late_marker
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.sim.random_scenarios import with_late_master
@@ -23,7 +23,7 @@ from tests.support import builders
 
 OWN = "https://127.0.0.1:2379"
 BUMP = Bump(amount=1000, revision=builders.REVISION + 1000, hash_kv=1)
-TOOLS = (Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
+TOOLS = (RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
 
 
 def masters(*first_uses: str, count: int = 3, quorum: bool = True) -> dict[str, HostFacts]:
@@ -111,8 +111,10 @@ def test_a_late_master_had_no_data_only_if_its_disk_is_mounted(is_mounted: bool,
     views, cluster = masters(OWN, quorum=False), builders.inventory()
     plan = builders.plan(cluster, views, strategy="manual", bump=BUMP)
     views["master-3"] = builders.altered(views["master-3"], members_on_disk=())
-    late = masters_of(cluster, views, builders.RUN)[-1]
-    records = {name: [ActionRecord(marker_of(late.name), 1, ActionState.ENDED, 0)] for name in ("master-1", "master-2")}
-    left = {late.name: Left(paths=((late.staged, 1),) if is_mounted else ())}
-    undone = Undone(plan, cluster, views, KUBLR, "20261122t040000z-aaaa", builders.LAPTOP, records, left)
-    assert undone.old_data(late) == old_data
+    late = build_masters(cluster, views, builders.RUN)[-1]
+    records = {
+        name: [ActionRecord(late_marker(late.name), 1, ActionState.ENDED, 0)] for name in ("master-1", "master-2")
+    }
+    left = {late.name: RunLeftovers(paths=((late.staged_path, 1),) if is_mounted else ())}
+    undone = UndoTarget(plan, cluster, views, KUBLR, "20261122t040000z-aaaa", builders.LAPTOP, records, left)
+    assert undone.old_data_state(late) == old_data

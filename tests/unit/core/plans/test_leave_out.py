@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks import Method, blockers, check_all
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.checks import RestoreMethod, blockers, check_all
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory, Role
@@ -14,12 +14,12 @@ from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
 from orchestrator.core.report.result import result_lines
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, plan
 
 LOST = "master-2"
-ETCDUTL = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")
+ETCDUTL = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
 QUORUM = frozenset(("quorum-healthy",))
 
 
@@ -95,7 +95,7 @@ def test_the_manual_strategy_restores_exactly_the_masters_that_are_left(count: i
 
 def test_no_master_at_all_is_not_enough() -> None:
     cluster, views = without_first(1, 1)
-    found = blockers(check_all(cluster, None, views, frozenset(), Method("manual")))
+    found = blockers(check_all(cluster, None, views, frozenset(), RestoreMethod("manual")))
     assert "left-out" in {finding.name for finding in found}
 
 
@@ -190,7 +190,7 @@ def test_the_operators_answer_is_kept_elsewhere() -> None:
 
 @pytest.mark.parametrize("made", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
 def test_the_report_says_what_must_never_be_started(made: Plan) -> None:
-    result = Result(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
+    result = RunResult(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
     lines = dict(result_lines(made, result, 60.0, "prod-1.yml"))
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]

@@ -11,18 +11,18 @@ from typing import Any
 import jsonschema
 import pytest
 
-from orchestrator.core.backups.locations import OnHost
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Order, Phase, Plan, Push, StrategyName
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.plans.steps import script_of
-from orchestrator.core.plans.summary import estimate, facts_of, lost, tenants_lost
-from orchestrator.core.plans.workers import restart_workers
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.plans.steps import step_script
+from orchestrator.core.plans.summary import binding_facts, describe_data_loss, describe_tenant_loss, estimate_restore
+from orchestrator.core.plans.workers import plan_worker_restart
 from orchestrator.distros import DISTROS, KUBEADM, KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.frozen import canonical_json
@@ -261,8 +261,8 @@ def test_a_worker_is_asked_itself_and_then_every_master() -> None:
 
 def with_kubeadm(restart: Restart, bump: Bump | None) -> Phase:
     cluster, views = inventory(restart=restart), masters()
-    way = strategy_of("manual", snapshot_facts(), masters_of(cluster, views, RUN), KUBEADM, RUN, bump=bump)
-    phases = Restore(cluster, views, KUBEADM, way, RUN, LAPTOP).from_stop()
+    way = make_strategy("manual", snapshot_facts(), build_masters(cluster, views, RUN), KUBEADM, RUN, bump=bump)
+    phases = RestorePlanner(cluster, views, KUBEADM, way, RUN, LAPTOP).phases_from_stop()
     return next(phase for phase in phases if phase.name is PhaseName.WORKERS)
 
 
@@ -283,13 +283,13 @@ def test_restart_of_pods_restarts_kubelet_and_then_containers(restart: Restart, 
 
 
 def test_a_restart_of_the_workers_alone() -> None:
-    phases = restart_workers(inventory(), masters(), KUBLR, RUN, LAPTOP)
+    phases = plan_worker_restart(inventory(), masters(), KUBLR, RUN, LAPTOP)
     assert [phase.name.value for phase in phases] == ["claim", "workers", "release"]
     assert len(phases[1].steps) == 2
 
 
 def test_restart_of_pods_ends_those_on_masters_whose_docker_was_stopped() -> None:
-    phases = restart_workers(inventory(restart=Restart.PODS), masters(), KUBLR, RUN, LAPTOP)
+    phases = plan_worker_restart(inventory(restart=Restart.PODS), masters(), KUBLR, RUN, LAPTOP)
     names = [step.name for step in phases[1].steps]
     assert names == ["workers.pods"] * 3 + ["workers.restart"] * 2
 
@@ -299,8 +299,8 @@ def test_restart_of_pods_ends_those_on_masters_whose_docker_was_stopped() -> Non
 
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
 def test_a_snapshot_on_a_master_is_copied_there_and_brought_from_there(strategy: StrategyName) -> None:
-    origin = OnHost("master-2", "/var/backups/etcd.db")
-    tool = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.16")
+    origin = HostLocation("master-2", "/var/backups/etcd.db")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.16")
     views = {name: altered(view, tools=(tool,)) for name, view in masters(3).items()}
     made, usual = (plan(views=views, strategy=strategy, origin=it) for it in (origin, None))
     names = ("stage.copy", "stage.push", "commit.mend")
@@ -321,7 +321,7 @@ def test_a_snapshot_on_a_master_is_copied_there_and_brought_from_there(strategy:
 
 
 def test_a_log_that_lies_apart_moves_within_its_folder() -> None:
-    tool = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.16")
+    tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.16")
     views = {name: altered(view, tools=(tool,)) for name, view in masters(3).items()}
     etcd = views["master-1"].member.config
     assert etcd
@@ -339,17 +339,17 @@ def test_a_log_that_lies_apart_moves_within_its_folder() -> None:
 
 def test_what_is_lost() -> None:
     snapshot = snapshot_facts()
-    assert "no member answers" in lost(snapshot, masters())[0]
-    assert lost(snapshot, masters(quorum=True)) == (
+    assert "no member answers" in describe_data_loss(snapshot, masters())[0]
+    assert describe_data_loss(snapshot, masters(quorum=True)) == (
         f"everything written after revision {REVISION}: 2809 revisions; the live cluster is at 51022",
     )
     newer = snapshot.model_copy(update={"revision": 60_000})
-    assert ": 0 revisions" in lost(newer, masters(quorum=True))[0]
+    assert ": 0 revisions" in describe_data_loss(newer, masters(quorum=True))[0]
 
 
 def test_bytes_and_seconds() -> None:
     snapshot = snapshot_facts(size_bytes=400 << 20)
-    cost = estimate(inventory(workers=0), snapshot, masters())
+    cost = estimate_restore(inventory(workers=0), snapshot, masters())
     assert cost.upload_bytes == 3 * (400 << 20)
     assert cost.kept_bytes == 3 * (520 << 20)
     # 30 s to restart; then a master writes 520 MiB of old data, the snapshot three times, two log segments: 100 MiB/s
@@ -363,20 +363,22 @@ def test_bytes_and_seconds() -> None:
 )
 def test_seconds_for_workers(restart: Restart, batch: int, seconds: int) -> None:
     def total(workers: int) -> int:
-        return estimate(inventory(workers=workers, restart=restart, batch=batch), snapshot_facts(), masters()).total_s
+        return estimate_restore(
+            inventory(workers=workers, restart=restart, batch=batch), snapshot_facts(), masters()
+        ).total_s
 
     assert total(5) - total(0) == seconds
 
 
 def test_facts_that_a_plan_rests_on() -> None:
-    (first, *_) = facts_of(inventory(), masters(quorum=True))
+    (first, *_) = binding_facts(inventory(), masters(quorum=True))
     assert (first.host, first.member, first.etcd_version, first.cluster_id) == (
         "master-1",
         "etcd0",
         "3.5.21",
         "cdf818194e3a8c32",
     )
-    assert facts_of(inventory(), masters())[0].cluster_id == ""
+    assert binding_facts(inventory(), masters())[0].cluster_id == ""
 
 
 def test_no_plan_carries_a_text_that_it_does_not_run() -> None:
@@ -386,25 +388,25 @@ def test_no_plan_carries_a_text_that_it_does_not_run() -> None:
 
 def test_each_step_runs_the_script_of_its_name() -> None:
     """Of both strategies, and of all distributions' static pods and units."""
-    tool = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),)
+    tool = (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21"),)
     views = {name: altered(view, tools=tool, owner="0:0 700 ?") for name, view in masters(resolving=False).items()}
     cluster = inventory()
     wrong: dict[str, str] = {}
     seen: set[str] = set()
     for distro in DISTROS.values():
         for strategy in ("aided", "manual") if distro.aided else ("manual",):
-            way = strategy_of(strategy, snapshot_facts(), masters_of(cluster, views, RUN), distro, RUN)
-            for phase in Restore(cluster, views, distro, way, RUN, LAPTOP).phases():
+            way = make_strategy(strategy, snapshot_facts(), build_masters(cluster, views, RUN), distro, RUN)
+            for phase in RestorePlanner(cluster, views, distro, way, RUN, LAPTOP).phases():
                 for step in phase.steps:
                     if isinstance(step.act, Script):
                         seen.add(step.name)
-                        wrong |= {step.id: step.act.file} if step.act.file != script_of(step.name) else {}
+                        wrong |= {step.id: step.act.file} if step.act.file != step_script(step.name) else {}
     assert wrong == {}
     assert {"stop.hold", "stop.pods", "keep.copy", "keep.aside", "commit.place", "start.services"} <= seen
 
 
 def test_what_others_lose_is_told_with_what_to_restart() -> None:
-    calico, other = tenants_lost({"/calico": 1203, "/mine": 1})
+    calico, other = describe_tenant_loss({"/calico": 1203, "/mine": 1})
     assert "/calico (1,203 keys); after the restore, restart calico-node" in calico
     assert other.endswith("/mine (1 key); after the restore, restart what uses it")
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from orchestrator.core.hosts.completion import complete
+from orchestrator.core.hosts.completion import complete_inventory
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.workers import disrupts_more, merge_workers, with_workers, workers_differ
-from orchestrator.core.report.plan import consequences, footer
+from orchestrator.core.plans.workers import disrupts_more, merge_workers, replan_workers, workers_differ
+from orchestrator.core.report.plan import consequence_lines, plan_footer
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.support.builders import inventory, masters, plan, scripts
@@ -21,26 +21,26 @@ def restarts(made):
 
 
 def replanned(made, current):
-    return with_workers(made, merge_workers(made, current), masters(), KUBLR, scripts())
+    return replan_workers(made, merge_workers(made, current), masters(), KUBLR, scripts())
 
 
 @pytest.mark.parametrize("bump", [None, BUMP])
 def test_confirmation_says_reboot_without_a_drain(bump):
     made = plan().model_copy(update={"bump": bump})
-    text = " ".join(words for _, words in consequences(made, brief=True))
+    text = " ".join(words for _, words in consequence_lines(made, brief=True))
     assert "2 workers will reboot, without a drain" in text
     assert ("restart: services" in text) is bool(bump)
-    assert "2 workers to reboot" in footer(made)
+    assert "2 workers to reboot" in plan_footer(made)
 
 
 def test_confirmation_of_a_gentler_policy_does_not_say_reboot():
-    assert "reboot" not in str(consequences(plan(inventory(restart=Restart.SERVICES))))
+    assert "reboot" not in str(consequence_lines(plan(inventory(restart=Restart.SERVICES))))
 
 
 @pytest.mark.parametrize(("runtime", "ends_pods"), [("docker", ""), ("containerd", "yes")])
 def test_kublr_ends_containers_with_old_watches_on_both_runtimes(runtime, ends_pods):
     views = masters() | {"worker-1": HostFacts("worker-1", kubelet=Kubelet(running_on=(runtime,)))}
-    made = plan(complete(inventory(3, 1, restart=Restart.SERVICES), views, {}), views)
+    made = plan(complete_inventory(inventory(3, 1, restart=Restart.SERVICES), views, {}), views)
     values = restarts(made)["worker-1"].act.values
     assert (values["pods"], "docker.service" in values["units"]) == (ends_pods, runtime == "docker")
 

@@ -9,11 +9,11 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.http import HttpAnswer, parse_http
+from orchestrator.core.hosts.http import RawHttpResponse, parse_http
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.outcome import Answer, Failure, Output, ProbeVerdict
+from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe, Query
-from orchestrator.core.proof.judges import judge, read_shown
+from orchestrator.core.proof.judges import judge_probe, read_restore_output
 from tests.support.facts_text import MARK, facts_text
 from tests.support.kubernetes_objects import lease_bytes, node_bytes
 
@@ -32,30 +32,30 @@ def printed(**facts: str) -> bytes:
 
 
 def test_exit_0_on_all_hosts_is_yes() -> None:
-    assert judge(probe("a", "b"), [Output(0), Output(0)]) == ProbeVerdict(Answer.YES)
+    assert judge_probe(probe("a", "b"), [Output(0), Output(0)]) == ProbeVerdict(ProbeAnswer.YES)
 
 
 @pytest.mark.parametrize(
     ("output", "verdict"),
     [
-        (Output(1, b"port 2380 still listens\n"), ProbeVerdict(Answer.NO, {"b": "port 2380 still listens"})),
-        (Output(1, b"", b"on stderr\n"), ProbeVerdict(Answer.NO, {"b": "on stderr"})),
-        (Output(1), ProbeVerdict(Answer.NO, {"b": "not yet"})),
-        (Output(127, b"", b"sh: not found"), ProbeVerdict(Answer.UNKNOWN, {"b": "sh: not found"})),
+        (Output(1, b"port 2380 still listens\n"), ProbeVerdict(ProbeAnswer.NO, {"b": "port 2380 still listens"})),
+        (Output(1, b"", b"on stderr\n"), ProbeVerdict(ProbeAnswer.NO, {"b": "on stderr"})),
+        (Output(1), ProbeVerdict(ProbeAnswer.NO, {"b": "not yet"})),
+        (Output(127, b"", b"sh: not found"), ProbeVerdict(ProbeAnswer.UNKNOWN, {"b": "sh: not found"})),
         (
             Output(None, failure=Failure.UNREACHABLE, detail="timed out"),
-            ProbeVerdict(Answer.UNKNOWN, {"b": "unreachable: timed out"}),
+            ProbeVerdict(ProbeAnswer.UNKNOWN, {"b": "unreachable: timed out"}),
         ),
-        (Output(None, failure=Failure.SUDO), ProbeVerdict(Answer.UNKNOWN, {"b": "sudo"})),
+        (Output(None, failure=Failure.SUDO), ProbeVerdict(ProbeAnswer.UNKNOWN, {"b": "sudo"})),
     ],
 )
 def test_failure_on_one_host(output: Output, verdict: ProbeVerdict) -> None:
-    assert judge(probe("a", "b"), [Output(0), output]) == verdict
+    assert judge_probe(probe("a", "b"), [Output(0), output]) == verdict
 
 
 def test_missing_answer_raises() -> None:
     with pytest.raises(ValueError, match="argument"):
-        judge(probe("a", "b"), [Output(0)])
+        judge_probe(probe("a", "b"), [Output(0)])
 
 
 # --- The proof ------------------------------------------------------------------------------------------
@@ -74,11 +74,11 @@ PROVEN = {
 
 
 def test_output_of_is_restored_is_parsed() -> None:
-    shown = read_shown(Output(0, printed(**PROVEN)))
+    shown = read_restore_output(Output(0, printed(**PROVEN)))
     assert shown.cluster_id == "cdf8"
     assert json.loads(shown.hashkv)["hash"] == 77
     assert shown.health == '{"health":"true"}'
-    assert (shown.files, shown.kept, shown.armed) == (
+    assert (shown.files, shown.old_files, shown.armed) == (
         "1 2 3 4 /member/snap/db\n1 3 3 4 /member/wal/0.wal\n",
         "none\n",
         "",
@@ -86,24 +86,24 @@ def test_output_of_is_restored_is_parsed() -> None:
 
 
 def test_empty_output_proves_nothing() -> None:
-    verdict = judge(probe("a", by=Judge.MEMBER, **EXPECT), [Output(1)])
-    assert verdict.answer is Answer.NO
+    verdict = judge_probe(probe("a", by=Judge.MEMBER, **EXPECT), [Output(1)])
+    assert verdict.answer is ProbeAnswer.NO
 
 
 def test_one_member_and_all_members() -> None:
     output = Output(0, printed(**PROVEN))
-    assert judge(probe("a", by=Judge.MEMBER, **EXPECT), [output]).answer is Answer.YES
-    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, output]).answer is Answer.YES
+    assert judge_probe(probe("a", by=Judge.MEMBER, **EXPECT), [output]).answer is ProbeAnswer.YES
+    assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, output]).answer is ProbeAnswer.YES
     armed = Output(0, printed(**PROVEN | {"armed": "restore.db\n"}))
     # A file that would restore again is removed after its member is proven, and before all members are.
-    assert judge(probe("a", by=Judge.MEMBER, **EXPECT), [armed]).answer is Answer.YES
-    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, armed]).answer is Answer.NO
+    assert judge_probe(probe("a", by=Judge.MEMBER, **EXPECT), [armed]).answer is ProbeAnswer.YES
+    assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, armed]).answer is ProbeAnswer.NO
 
 
 def test_silent_member_makes_verdict_unknown() -> None:
     outputs = [Output(0, printed(**PROVEN)), Output(None, failure=Failure.TIMEOUT)]
-    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == ProbeVerdict(
-        Answer.UNKNOWN, {"b": "timeout"}, slow=("b",)
+    assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == ProbeVerdict(
+        ProbeAnswer.UNKNOWN, {"b": "timeout"}, slow=("b",)
     )
 
 
@@ -123,19 +123,21 @@ def objects(renewed_after_s: int = 5, *, ready: bool = True) -> Output:
     return Output(0, printed(leases=stored(lease), minions=stored(node)))
 
 
-def judged(*outputs: Output, since: Output | None = None) -> tuple[Answer, str]:
+def judged(*outputs: Output, since: Output | None = None) -> tuple[ProbeAnswer, str]:
     hosts = [f"master-{number + 1}" for number in range(len(outputs))]
-    verdict = judge(probe("worker-1", *hosts, by=Judge.NODE), [since or Output(0, b"%d\n" % RESTARTED_AT), *outputs])
+    verdict = judge_probe(
+        probe("worker-1", *hosts, by=Judge.NODE), [since or Output(0, b"%d\n" % RESTARTED_AT), *outputs]
+    )
     return verdict.answer, verdict.reasons.get("worker-1", "")
 
 
 def test_node_ready_since_restart() -> None:
-    assert judged(objects()) == (Answer.YES, "")
-    assert judged(objects(0)) == (Answer.YES, "")
+    assert judged(objects()) == (ProbeAnswer.YES, "")
+    assert judged(objects(0)) == (ProbeAnswer.YES, "")
 
 
-@pytest.mark.parametrize(("ready", "answer"), [("True", Answer.YES), ("False", Answer.NO)])
-def test_the_api_server_shows_a_node_that_etcd_hides(ready: str, answer: Answer) -> None:
+@pytest.mark.parametrize(("ready", "answer"), [("True", ProbeAnswer.YES), ("False", ProbeAnswer.NO)])
+def test_the_api_server_shows_a_node_that_etcd_hides(ready: str, answer: ProbeAnswer) -> None:
     lease = {"kind": "Lease", "spec": {"renewTime": datetime.fromtimestamp(RESTARTED_AT, UTC).isoformat()}}
     node = {"kind": "Node", "status": {"conditions": [{"type": "Ready", "status": ready}]}}
     said = printed(leases=stored(b"k8s:enc:aescbc:"), served_lease=json.dumps(lease), served_node=json.dumps(node))
@@ -144,10 +146,10 @@ def test_the_api_server_shows_a_node_that_etcd_hides(ready: str, answer: Answer)
 
 def test_most_masters_that_answer_decide() -> None:
     silent = Output(None, failure=Failure.UNREACHABLE)
-    assert judged(silent, objects(), silent) == (Answer.YES, "")
-    assert judged(objects(), objects(), objects(ready=False)) == (Answer.YES, "")
-    assert judged(objects(), objects(ready=False), objects(ready=False)) == (Answer.NO, "its Node is not Ready")
-    assert judged() == (Answer.NO, "no master knows its Node")
+    assert judged(silent, objects(), silent) == (ProbeAnswer.YES, "")
+    assert judged(objects(), objects(), objects(ready=False)) == (ProbeAnswer.YES, "")
+    assert judged(objects(), objects(ready=False), objects(ready=False)) == (ProbeAnswer.NO, "its Node is not Ready")
+    assert judged() == (ProbeAnswer.NO, "no master knows its Node")
 
 
 @pytest.mark.parametrize(
@@ -163,7 +165,7 @@ def test_most_masters_that_answer_decide() -> None:
 )
 def test_node_not_back(output: Output, said: str) -> None:
     answer, reason = judged(output)
-    assert answer is Answer.NO
+    assert answer is ProbeAnswer.NO
     assert reason.startswith(said)
 
 
@@ -176,7 +178,7 @@ def test_node_not_back(output: Output, said: str) -> None:
     ],
 )
 def test_worker_not_restarted(since: Output, said: str) -> None:
-    assert judged(objects(), since=since) == (Answer.NO, said)
+    assert judged(objects(), since=since) == (ProbeAnswer.NO, said)
 
 
 # --- What answers are written in ------------------------------------------------------------------------
@@ -194,12 +196,12 @@ def test_facts_of_broken_connection() -> None:
 @pytest.mark.parametrize(
     ("text", "answer"),
     [
-        ("HTTP/1.0 200 OK\r\nA: b\r\n\r\nbody\r\n\r\nmore", HttpAnswer(200, {"a": "b"}, "body\n\nmore")),
-        ("HTTP/1.1 503 Service Unavailable\n\n", HttpAnswer(503, {}, "")),
-        ("HTTP/1.0 200 OK\r\nX-Etcd-Cluster-Id: ce83\r\n\r\n", HttpAnswer(200, {"x-etcd-cluster-id": "ce83"}, "")),
-        ("", HttpAnswer()),
-        ("curl: (7) Failed to connect", HttpAnswer()),
+        ("HTTP/1.0 200 OK\r\nA: b\r\n\r\nbody\r\n\r\nmore", RawHttpResponse(200, {"a": "b"}, "body\n\nmore")),
+        ("HTTP/1.1 503 Service Unavailable\n\n", RawHttpResponse(503, {}, "")),
+        ("HTTP/1.0 200 OK\r\nX-Etcd-Cluster-Id: ce83\r\n\r\n", RawHttpResponse(200, {"x-etcd-cluster-id": "ce83"}, "")),
+        ("", RawHttpResponse()),
+        ("curl: (7) Failed to connect", RawHttpResponse()),
     ],
 )
-def test_http_answers_are_parsed(text: str, answer: HttpAnswer) -> None:
+def test_http_answers_are_parsed(text: str, answer: RawHttpResponse) -> None:
     assert parse_http(text) == answer

@@ -6,9 +6,9 @@ from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.runs.served import old_pods_error
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.old_pods import Ages, find_old_pods, looks_at_pods, read_ages
+from orchestrator.core.proof.old_pods import ContainerAges, find_old_pods, pod_age_queries, read_ages
 from orchestrator.core.report.json_output import result_json
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from orchestrator.etcd.details import Bump
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -19,9 +19,11 @@ PROOF = Proof("1", 48213, 2)
 
 def test_pods_that_are_older_than_the_first_restored_master_are_found() -> None:
     answers = {
-        "master-1": Ages(100, (("kube-system/proxy-a", 90), ("kube-system/cni-a", 4000))),
-        "master-2": Ages(95, (("kube-system/etcd-b", 95),)),
-        "worker-1": Ages(None, (("default/a", 103), ("default/b", 4000), ("default/b", 4001), ("default/c", 2))),
+        "master-1": ContainerAges(100, (("kube-system/proxy-a", 90), ("kube-system/cni-a", 4000))),
+        "master-2": ContainerAges(95, (("kube-system/etcd-b", 95),)),
+        "worker-1": ContainerAges(
+            None, (("default/a", 103), ("default/b", 4000), ("default/b", 4001), ("default/c", 2))
+        ),
     }
     assert find_old_pods(answers) == {"master-1": ("kube-system/cni-a",), "worker-1": ("default/b",)}
     assert find_old_pods({"worker-1": answers["worker-1"]}) == {}, "nobody knows when the cluster was restored"
@@ -29,17 +31,17 @@ def test_pods_that_are_older_than_the_first_restored_master_are_found() -> None:
 
 def test_ages_are_read() -> None:
     text = facts_text({"restored": "100\n", "pods": "90 kube-system/proxy-a\n7 pod 0a1b\nodd\n"})
-    assert read_ages(text) == Ages(100, (("kube-system/proxy-a", 90), ("pod 0a1b", 7)))
-    assert read_ages("") == Ages(None, ())
+    assert read_ages(text) == ContainerAges(100, (("kube-system/proxy-a", 90), ("pod 0a1b", 7)))
+    assert read_ages("") == ContainerAges(None, ())
 
 
 def test_hosts_are_asked_only_if_the_revision_was_not_bumped() -> None:
     plan: Plan = builders.plan()
-    assert list(looks_at_pods(plan)) == ["master-1", "master-2", "master-3", "worker-1", "worker-2"]
+    assert list(pod_age_queries(plan)) == ["master-1", "master-2", "master-3", "worker-1", "worker-2"]
     bumped = plan.model_copy(update={"bump": Bump(amount=1, revision=2, hash_kv=3)})
-    assert looks_at_pods(bumped) == {}
-    assert looks_at_pods(plan.model_copy(update={"kind": "rollback"})) != {}
-    assert looks_at_pods(plan.model_copy(update={"kind": "workers"})) == {}
+    assert pod_age_queries(bumped) == {}
+    assert pod_age_queries(plan.model_copy(update={"kind": "rollback"})) != {}
+    assert pod_age_queries(plan.model_copy(update={"kind": "workers"})) == {}
 
 
 def test_report_names_them_and_the_command_that_ends_them(printed: Printed) -> None:
@@ -50,8 +52,8 @@ def test_report_names_them_and_the_command_that_ends_them(printed: Printed) -> N
     assert (error.exit_code, "13 pods on worker-1, worker-2" in error.message) == (10, True)
     assert error.next_step is not None
     following = "orchestrator restart-workers -i prod-1.yml --restart pods"
-    assert error.next_step.line("prod-1.yml") == following
-    result = Result(proof=PROOF, old_pods=found)
+    assert error.next_step.to_shell("prod-1.yml") == following
+    result = RunResult(proof=PROOF, old_pods=found)
     text = printed(print_result, builders.plan(), result, 20.0, "prod-1.yml", width=300)
     assert "old pods    worker-1: default/0, default/1" in text
     assert "and 2 more\n" in text

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.model.outcome import Answer
-from orchestrator.core.model.restored import Restored
-from orchestrator.core.proof.restored import Shown, judge_member, judge_together, old_files
+from orchestrator.core.model.outcome import ProbeAnswer
+from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.proof.restored import RestoreOutput, find_old_files, judge_cluster, judge_member
 
-EXPECTED = Restored(revision=48213, compacted_revision=41000, hash_kv=2893040912)
+EXPECTED = RestoredState(revision=48213, compacted_revision=41000, hash_kv=2893040912)
 MEMBER = "/mnt/master-pd/etcd/member"
 OLD = f"2049 11 1700000001 64000000 {MEMBER}/wal/0.wal\n2049 12 1700000002 4096 {MEMBER}/snap/db\n"
 NEW = f"2049 21 1700009001 64000000 {MEMBER}/wal/0.wal\n2049 22 1700009002 4096 {MEMBER}/snap/db\n"
@@ -23,18 +23,18 @@ def hashkv(revision: int = 48213, hash_kv: int = 2893040912, compacted: int = 41
     return json.dumps({"header": {"revision": revision}, "hash": hash_kv, "compact_revision": compacted})
 
 
-RESTORED = Shown(
+RESTORED = RestoreOutput(
     hashkv=hashkv(),
     hashkv_now=hashkv(48290, hash_kv=7),
     cluster_id="cdf818194e3a8c32",
     health=HEALTHY,
     files=NEW,
-    kept=OLD,
+    old_files=OLD,
     armed="",
 )
 
 
-def judged(**change: Any) -> tuple[Answer, str]:
+def judged(**change: Any) -> tuple[ProbeAnswer, str]:
     verdict = judge_member("master-1", replace(RESTORED, **change), EXPECTED)
     return verdict.answer, verdict.reasons.get("master-1", "")
 
@@ -42,12 +42,12 @@ def judged(**change: Any) -> tuple[Answer, str]:
 def is_late(**change: Any) -> bool:
     """Return whether the member alone is neither proven nor refuted."""
     verdict = judge_member("master-1", replace(RESTORED, **change), EXPECTED)
-    return verdict.answer is Answer.YES and bool(verdict.late_reason) and verdict.proof is None
+    return verdict.answer is ProbeAnswer.YES and bool(verdict.late_reason) and verdict.proof is None
 
 
 def test_restored_member_is_proven() -> None:
     verdict = judge_member("master-1", RESTORED, EXPECTED)
-    assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
+    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.YES, {})
     assert verdict.proof and verdict.proof.as_texts() == {
         "revision": "48213",
         "hash_kv": "2893040912",
@@ -59,12 +59,12 @@ def test_restored_member_is_proven() -> None:
 def test_idle_cluster_at_snapshot_revision() -> None:
     # If the snapshot's revision is the compacted one, etcd refuses it; the newest revision has the same answer.
     refused = '{"error":"etcdserver: mvcc: required revision has been compacted"}'
-    assert judged(hashkv=refused, hashkv_now=hashkv()) == (Answer.YES, "")
-    assert judged(hashkv=refused, hashkv_now=hashkv(hash_kv=1))[0] is Answer.WRONG
+    assert judged(hashkv=refused, hashkv_now=hashkv()) == (ProbeAnswer.YES, "")
+    assert judged(hashkv=refused, hashkv_now=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
 
 
 def test_member_without_answer_is_waited_for() -> None:
-    assert judged(hashkv="", hashkv_now="") == (Answer.NO, "no answer on the peer port yet")
+    assert judged(hashkv="", hashkv_now="") == (ProbeAnswer.NO, "no answer on the peer port yet")
 
 
 @pytest.mark.parametrize(
@@ -78,81 +78,83 @@ def test_member_without_answer_is_waited_for() -> None:
 )
 def test_lasting_faults_are_wrong(change: dict[str, str], said: str) -> None:
     answer, reason = judged(**change)
-    assert answer is Answer.WRONG
+    assert answer is ProbeAnswer.WRONG
     assert reason.startswith(said)
 
 
 @pytest.mark.parametrize("now", ["required revision has been compacted", hashkv(compacted=47000)])
 def test_witnessed_hash_counts_after_compaction(now: str) -> None:
     """After the API servers have compacted, no member can show the hash at the snapshot's revision again."""
-    assert not is_late(hashkv=now, witnessed=hashkv())
-    assert judged(hashkv=now, witnessed=hashkv(hash_kv=1))[0] is Answer.WRONG
-    assert is_late(hashkv=now, witnessed=hashkv(compacted=40000))
-    assert judged(hashkv=now, witnessed=hashkv(), files=OLD)[0] is Answer.WRONG
-    assert judged(hashkv=hashkv(hash_kv=1), witnessed=hashkv())[0] is Answer.WRONG
+    assert not is_late(hashkv=now, hashkv_at_start=hashkv())
+    assert judged(hashkv=now, hashkv_at_start=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
+    assert is_late(hashkv=now, hashkv_at_start=hashkv(compacted=40000))
+    assert judged(hashkv=now, hashkv_at_start=hashkv(), files=OLD)[0] is ProbeAnswer.WRONG
+    assert judged(hashkv=hashkv(hash_kv=1), hashkv_at_start=hashkv())[0] is ProbeAnswer.WRONG
 
 
 @pytest.mark.parametrize("now", ["required revision has been compacted", hashkv(compacted=47000)])
 def test_late_member_is_left_to_comparison(now: str) -> None:
     assert is_late(hashkv=now)
-    assert judged(hashkv=now, files=OLD)[0] is Answer.WRONG
+    assert judged(hashkv=now, files=OLD)[0] is ProbeAnswer.WRONG
 
 
 @pytest.mark.parametrize("still", [OLD, OLD.splitlines()[0] + "\n", NEW + OLD.splitlines()[1]])
 def test_member_on_old_data_was_not_restored(still: str) -> None:
     """It is healthy, agrees, and even has the right hash: a snapshot of an idle cluster equals that cluster."""
     answer, reason = judged(files=still)
-    assert answer is Answer.WRONG
+    assert answer is ProbeAnswer.WRONG
     assert "still runs on the old data" in reason
     assert MEMBER in reason
 
 
 def test_master_without_old_data() -> None:
-    assert judged(kept="none\n") == (Answer.YES, "")
+    assert judged(kept="none\n") == (ProbeAnswer.YES, "")
 
 
 # --- Old files ------------------------------------------------------------------------------------------
 
 
 def test_old_files_are_identified_by_inode_and_birth_time() -> None:
-    assert old_files(OLD, OLD) == (f"{MEMBER}/wal/0.wal", f"{MEMBER}/snap/db")
-    assert old_files(NEW, OLD) == ()
-    assert old_files(OLD.replace("2049 ", "2050 "), OLD) == old_files(OLD, OLD), "a reboot may number devices anew"
-    assert old_files(OLD.replace("1700000001", "1700009001"), OLD) == (f"{MEMBER}/snap/db",)
+    assert find_old_files(OLD, OLD) == (f"{MEMBER}/wal/0.wal", f"{MEMBER}/snap/db")
+    assert find_old_files(NEW, OLD) == ()
+    assert find_old_files(OLD.replace("2049 ", "2050 "), OLD) == find_old_files(OLD, OLD), (
+        "a reboot may number devices anew"
+    )
+    assert find_old_files(OLD.replace("1700000001", "1700009001"), OLD) == (f"{MEMBER}/snap/db",)
 
 
 def test_grown_or_renamed_file_is_still_old() -> None:
-    assert old_files(OLD.replace(" 64000000 ", " 128000000 "), OLD) == (f"{MEMBER}/wal/0.wal", f"{MEMBER}/snap/db")
-    assert old_files(OLD.replace("0.wal", "1.wal"), OLD)[0] == f"{MEMBER}/wal/1.wal"
+    assert find_old_files(OLD.replace(" 64000000 ", " 128000000 "), OLD) == (f"{MEMBER}/wal/0.wal", f"{MEMBER}/snap/db")
+    assert find_old_files(OLD.replace("0.wal", "1.wal"), OLD)[0] == f"{MEMBER}/wal/1.wal"
 
 
 def test_inode_decides_without_birth_times() -> None:
     before = f"2049 11 0 64000000 {MEMBER}/wal/0.wal\n"
-    assert old_files(f"2049 11 0 64000000 {MEMBER}/wal/0.wal\n", before) == (f"{MEMBER}/wal/0.wal",)
-    assert old_files(f"2049 13 0 64000000 {MEMBER}/wal/0.wal\n", before) == ()
+    assert find_old_files(f"2049 11 0 64000000 {MEMBER}/wal/0.wal\n", before) == (f"{MEMBER}/wal/0.wal",)
+    assert find_old_files(f"2049 13 0 64000000 {MEMBER}/wal/0.wal\n", before) == ()
 
 
 def test_only_database_and_wal_count() -> None:
     other = f"2049 31 5 10 {MEMBER}/snap/0000000000000007-0000000000a1b2c3.snap\n"
-    assert old_files(other, other) == ()
+    assert find_old_files(other, other) == ()
 
 
 def test_path_with_blanks() -> None:
     line = "2049 11 5 64000000 /mnt/a disk/member/wal/0 0.wal\n"
-    assert old_files(line, line) == ("/mnt/a disk/member/wal/0 0.wal",)
+    assert find_old_files(line, line) == ("/mnt/a disk/member/wal/0 0.wal",)
 
 
 @pytest.mark.parametrize("files", ["", *NEW.splitlines(keepends=True)], ids=["nothing", "log alone", "database alone"])
 def test_a_member_whose_files_were_not_seen_is_not_proven(files: str) -> None:
     answer, reason = judged(files=files)
-    assert answer is Answer.NO
+    assert answer is ProbeAnswer.NO
     assert "cannot be proven new" in reason
-    assert judge_together(together(master_2=replace(RESTORED, files=files)), EXPECTED).answer is Answer.NO
+    assert judge_cluster(together(master_2=replace(RESTORED, files=files)), EXPECTED).answer is ProbeAnswer.NO
 
 
 def test_torn_lines_are_ignored() -> None:
-    assert old_files("2049 11 17", OLD) == ()
-    assert old_files(OLD, "none\n") == ()
+    assert find_old_files("2049 11 17", OLD) == ()
+    assert find_old_files(OLD, "none\n") == ()
 
 
 # --- All members together -------------------------------------------------------------------------------
@@ -160,13 +162,13 @@ def test_torn_lines_are_ignored() -> None:
 HOSTS = ("master-1", "master-2", "master-3")
 
 
-def together(**changed: Shown) -> dict[str, Shown]:
+def together(**changed: RestoreOutput) -> dict[str, RestoreOutput]:
     return dict.fromkeys(HOSTS, RESTORED) | {name.replace("_", "-"): shown for name, shown in changed.items()}
 
 
 def test_all_members_agree() -> None:
-    verdict = judge_together(together(), EXPECTED)
-    assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
+    verdict = judge_cluster(together(), EXPECTED)
+    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.YES, {})
     assert verdict.proof
     texts = verdict.proof.as_texts()
     assert texts["cluster_id"] == "cdf818194e3a8c32"
@@ -175,17 +177,17 @@ def test_all_members_agree() -> None:
 
 
 def test_one_unrestored_member_is_wrong() -> None:
-    verdict = judge_together(together(master_2=replace(RESTORED, files=OLD)), EXPECTED)
-    assert verdict.answer is Answer.WRONG
+    verdict = judge_cluster(together(master_2=replace(RESTORED, files=OLD)), EXPECTED)
+    assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"master-2"}
 
 
 def test_wrong_member_outweighs_silent_one() -> None:
     late = replace(RESTORED, hashkv="", hashkv_now="")
-    verdict = judge_together(together(master_1=late, master_2=replace(RESTORED, files=OLD)), EXPECTED)
-    assert verdict.answer is Answer.WRONG
+    verdict = judge_cluster(together(master_1=late, master_2=replace(RESTORED, files=OLD)), EXPECTED)
+    assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"master-1", "master-2"}
-    assert judge_together(together(master_1=late), EXPECTED).answer is Answer.NO
+    assert judge_cluster(together(master_1=late), EXPECTED).answer is ProbeAnswer.NO
 
 
 @pytest.mark.parametrize(
@@ -198,18 +200,18 @@ def test_wrong_member_outweighs_silent_one() -> None:
     ],
 )
 def test_passing_faults_are_waited_for(change: dict[str, Any], said: str) -> None:
-    verdict = judge_together(together(master_3=replace(RESTORED, **change)), EXPECTED)
-    assert (verdict.answer, verdict.reasons) == (Answer.NO, {"master-3": said})
+    verdict = judge_cluster(together(master_3=replace(RESTORED, **change)), EXPECTED)
+    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.NO, {"master-3": said})
 
 
 def test_clusters_of_their_own_are_wrong() -> None:
     """With --force-new-cluster each member is healthy alone, with the same cluster id and the same data."""
     alone = {host: replace(RESTORED, members=frozenset((host,))) for host in ("master-1", "master-2")}
-    verdict = judge_together(alone, EXPECTED)
-    assert verdict.answer is Answer.WRONG
+    verdict = judge_cluster(alone, EXPECTED)
+    assert verdict.answer is ProbeAnswer.WRONG
     assert "other members" in verdict.reasons["master-1"]
     without_quorum = {host: replace(shown, health=NO_QUORUM) for host, shown in alone.items()}
-    assert judge_together(without_quorum, EXPECTED).answer is Answer.NO, "their lists are not complete yet"
+    assert judge_cluster(without_quorum, EXPECTED).answer is ProbeAnswer.NO, "their lists are not complete yet"
 
 
 def test_member_that_does_not_name_its_cluster_proves_nothing_yet() -> None:
@@ -217,12 +219,12 @@ def test_member_that_does_not_name_its_cluster_proves_nothing_yet() -> None:
         all_of_them = (
             together(**shown) if shown else {name: replace(it, cluster_id="") for name, it in together().items()}
         )
-        assert judge_together(all_of_them, EXPECTED).answer is Answer.NO
+        assert judge_cluster(all_of_them, EXPECTED).answer is ProbeAnswer.NO
 
 
 def test_two_cluster_ids_are_wrong() -> None:
-    verdict = judge_together(together(master_2=replace(RESTORED, cluster_id="ffff")), EXPECTED)
-    assert verdict.answer is Answer.WRONG
+    verdict = judge_cluster(together(master_2=replace(RESTORED, cluster_id="ffff")), EXPECTED)
+    assert verdict.answer is ProbeAnswer.WRONG
     assert verdict.reasons == dict.fromkeys(HOSTS, "different cluster ids: cdf818194e3a8c32, ffff")
 
 
@@ -235,14 +237,14 @@ COMPACTED = replace(
     round_revision=50000,
 )
 """The API servers have compacted past the snapshot's revision."""
-WITNESSED = replace(COMPACTED, witnessed=hashkv())
+WITNESSED = replace(COMPACTED, hashkv_at_start=hashkv())
 
 
 def test_late_member_equal_to_proven_one_is_proven() -> None:
     later = hashkv(50023, hash_kv=8, compacted=49000)
     late = replace(COMPACTED, hashkv_now=later, hashkv_round=hashkv(50023, hash_kv=6, compacted=49000))
-    verdict = judge_together({"a": WITNESSED, "b": late, "c": late}, EXPECTED)
-    assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
+    verdict = judge_cluster({"a": WITNESSED, "b": late, "c": late}, EXPECTED)
+    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.YES, {})
     assert verdict.proof
     texts = verdict.proof.as_texts()
     assert texts["a revision"] == "48213"
@@ -259,8 +261,8 @@ def test_different_late_member_is_not_proven() -> None:
     other = replace(
         COMPACTED, hashkv_round=hashkv(50017, hash_kv=7, compacted=49000), hashkv_now=hashkv(50018, 5, 49000)
     )
-    verdict = judge_together({"a": WITNESSED, "b": other}, EXPECTED)
-    assert verdict.answer is not Answer.YES
+    verdict = judge_cluster({"a": WITNESSED, "b": other}, EXPECTED)
+    assert verdict.answer is not ProbeAnswer.YES
     assert verdict.reasons["b"] == "its HashKV at revision 50000 is 7"
 
 
@@ -268,30 +270,30 @@ def test_late_member_is_asked_again_until_compactions_match() -> None:
     behind = replace(
         COMPACTED, hashkv_round=hashkv(50017, hash_kv=6, compacted=48900), hashkv_now=hashkv(50017, 5, 48900)
     )
-    verdict = judge_together({"a": WITNESSED, "b": behind}, EXPECTED)
-    assert (verdict.answer, verdict.reasons["b"]) == (Answer.NO, "not yet at the others' revision")
+    verdict = judge_cluster({"a": WITNESSED, "b": behind}, EXPECTED)
+    assert (verdict.answer, verdict.reasons["b"]) == (ProbeAnswer.NO, "not yet at the others' revision")
     # A member that still shows its hash at the snapshot's revision has not applied the compaction yet.
-    assert judge_together({"a": RESTORED, "b": COMPACTED}, EXPECTED).answer is Answer.NO
+    assert judge_cluster({"a": RESTORED, "b": COMPACTED}, EXPECTED).answer is ProbeAnswer.NO
 
 
 def test_only_late_members_prove_nothing() -> None:
-    verdict = judge_together({"a": COMPACTED, "b": COMPACTED}, EXPECTED)
-    assert verdict.answer is Answer.WRONG
+    verdict = judge_cluster({"a": COMPACTED, "b": COMPACTED}, EXPECTED)
+    assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"a", "b"}
     # Equal hashes at one revision prove nothing either: both may have restored another file.
     early = replace(RESTORED, hashkv=hashkv(compacted=47000))
-    assert judge_together({"a": early, "b": early}, EXPECTED).answer is Answer.WRONG
+    assert judge_cluster({"a": early, "b": early}, EXPECTED).answer is ProbeAnswer.WRONG
 
 
 def test_members_that_differ_now_are_not_proven_by_what_each_showed_before() -> None:
     """Every member has a witness of its first hash, and one has gone astray since."""
     refused = '{"error":"etcdserver: mvcc: required revision has been compacted"}'
 
-    def now(hash_kv: int) -> Shown:
+    def now(hash_kv: int) -> RestoreOutput:
         newest = hashkv(48290, hash_kv=hash_kv, compacted=48250)
-        return replace(RESTORED, hashkv=refused, hashkv_now=newest, witnessed=hashkv())
+        return replace(RESTORED, hashkv=refused, hashkv_now=newest, hashkv_at_start=hashkv())
 
-    assert judge_together(dict.fromkeys(("a", "b", "c"), now(111)), EXPECTED).answer is Answer.YES
-    verdict = judge_together({"a": now(111), "b": now(111), "c": now(999)}, EXPECTED)
-    assert verdict.answer is Answer.NO
+    assert judge_cluster(dict.fromkeys(("a", "b", "c"), now(111)), EXPECTED).answer is ProbeAnswer.YES
+    verdict = judge_cluster({"a": now(111), "b": now(111), "c": now(999)}, EXPECTED)
+    assert verdict.answer is ProbeAnswer.NO
     assert "its HashKV at revision 48290 is 999" in verdict.reasons["c"]

@@ -8,8 +8,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.rehearsal.api import Listed, group_versions, judge, lists_of, read_listed, resources_in
-from orchestrator.etcd.members import AnswerError
+from orchestrator.core.rehearsal.api import (
+    ResourceListing,
+    group_versions,
+    judge_listings,
+    listable_resources,
+    read_listings,
+    resources_to_list,
+)
+from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.contents import Contents, ContentsReader, ObjectCount
 
 
@@ -27,19 +34,21 @@ def test_each_version_of_each_group_is_asked_for_what_can_be_listed() -> None:
         {"name": "deployments/scale", "verbs": ["get", "list"]},
         {"name": "bindings", "verbs": ["create"]},
     ]
-    found = lists_of("/apis/apps/v1", ApiResponse(200, {"resources": resources}))
+    found = listable_resources("/apis/apps/v1", ApiResponse(200, {"resources": resources}))
     assert list(found) == [("apps/deployments", "/apis/apps/v1/deployments")]
 
 
 def test_everything_that_the_snapshot_has_must_be_listed() -> None:
     listed = (
-        Listed("/pods", 3),
-        Listed("/configmaps", 9),  # the API server has written one more
-        Listed("/events", 0),  # they expire
-        Listed("/secrets", 0, "unable to transform key"),
-        Listed("example.com/widgets", 0, "conversion webhook for example.com/v1, Kind=Widget failed"),
+        ResourceListing("/pods", 3),
+        ResourceListing("/configmaps", 9),  # the API server has written one more
+        ResourceListing("/events", 0),  # they expire
+        ResourceListing("/secrets", 0, "unable to transform key"),
+        ResourceListing("example.com/widgets", 0, "conversion webhook for example.com/v1, Kind=Widget failed"),
     )
-    found = judge(contents(pods=4, configmaps=8, events=5, secrets=2, jobs=1, masterleases=3), listed, "v1.34.3", 4.04)
+    found = judge_listings(
+        contents(pods=4, configmaps=8, events=5, secrets=2, jobs=1, masterleases=3), listed, "v1.34.3", 4.04
+    )
     assert found.faults == (
         "secrets: unable to transform key",
         "pods: 3 of 4 objects are listed",
@@ -54,16 +63,16 @@ STARTED = "10.5 14.5 Kubernetes v1.34.3\n"
 
 def test_what_a_host_has_listed_is_judged_in_the_same_way() -> None:
     said = STARTED + '/pods 200 4 \n/secrets 500 0 {"message":"no key"}\nbatch/jobs 404 0 not found\n'
-    found = read_listed(contents(pods=4, secrets=2, jobs=1), said)
+    found = read_listings(contents(pods=4, secrets=2, jobs=1), said)
     assert found.faults == ("secrets: no key", "batch/jobs: no API serves it, and the file has 1 object")
     assert (found.version, found.ready_s, found.objects) == ("v1.34.3", 4.0, 4)
 
 
 def test_only_names_of_resources_reach_a_host() -> None:
-    assert resources_in(contents(**{"pods": 1, "*.a b": 1, "masterleases": 1})) == ("/namespaces", "/pods")
+    assert resources_to_list(contents(**{"pods": 1, "*.a b": 1, "masterleases": 1})) == ("/namespaces", "/pods")
 
 
 @given(st.sampled_from(["", STARTED, f"{STARTED}/pods ", f"{STARTED}/pods 500 "]), st.text())
 def test_hostile_list_raises_no_foreign_error(beginning: str, words: str) -> None:
-    with contextlib.suppress(AnswerError):
-        read_listed(contents(pods=1), beginning + words)
+    with contextlib.suppress(ResponseError):
+        read_listings(contents(pods=1), beginning + words)

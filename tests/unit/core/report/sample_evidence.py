@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.model.cost import ResourceCount
-from orchestrator.core.proof.evidence import Census, Evidence, MemberEvidence
+from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence
 from tests.support import builders
 
 SNAPSHOT = builders.snapshot_facts()
@@ -51,14 +51,14 @@ def member(number: int, **changed: object) -> MemberEvidence:
 def evidence(**changed: object) -> Evidence:
     etcd = builders.masters()["master-1"].member.config
     assert etcd is not None
-    census = Census("/registry/", R)
+    census = KeyCensus("/registry/", R)
     for key, revision in KEYS.items():
         census.add(f"/registry/{key}".encode(), revision)
     whole = Evidence(
         revision=R,
         snapshot_keys=SNAPSHOT.live_keys,
         members=tuple(member(number) for number in range(3)),
-        resources=census.resources(COUNTS),
-        stale=census.stale("master-1", etcd),
+        resources=census.resource_counts(COUNTS),
+        stale=census.stale_objects("master-1", etcd),
     )
     return whole.model_copy(update=changed)

@@ -10,19 +10,19 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.report.outlook import Outlook, outlook
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.status import State, phase_states
+from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.status import ProgressState, phase_states
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 
 PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
-def good_result(**changed: Any) -> Result:
+def good_result(**changed: Any) -> RunResult:
     values: dict[str, Any] = {"proof": PROOF, "stopped_at_s": 10.0, "up_at_s": 68.4, "dwell_s": 2.0}
     values |= {"etcd_down_at_s": 13.0, "etcd_up_at_s": 54.0}
-    return Result(**{**values, **changed})
+    return RunResult(**{**values, **changed})
 
 
 @dataclass
@@ -37,7 +37,7 @@ class Hosts:
     ) -> None:
         self.records.setdefault(host, []).append(ActionRecord(step, attempt, state, code))
 
-    def stands(self) -> Mapping[str, Mapping[State, tuple[str, ...]]]:
+    def stands(self) -> Mapping[str, Mapping[ProgressState, tuple[str, ...]]]:
         return {one.phase.name: one.hosts for one in phase_states(self.plan, self.records)}
 
 
@@ -58,5 +58,5 @@ def claim(silent_s: int | None) -> Claim:
     return Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", silent_s)
 
 
-def outlook_of(hosts: Hosts, claims: Mapping[str, Claim], outage: Outage | None = None) -> Outlook:
-    return outlook(hosts.plan, hosts.records, claims, "", outage, 250)
+def outlook_of(hosts: Hosts, claims: Mapping[str, Claim], outage: Outage | None = None) -> StatusSummary:
+    return summarize_status(hosts.plan, hosts.records, claims, "", outage, 250)

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from orchestrator.adapters.screen.plan_tables import print_plan
-from orchestrator.core.cost.comparison import per_resource
+from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.json_output import plan_json
@@ -35,7 +35,7 @@ COST = Cost(
     compared_with="master-1",
     live_revision=51022,
     live_keys=100_512,
-    resources=per_resource(ROWS),
+    resources=merge_namespaces(ROWS),
     returning_volumes=("pv-1 (ebs.csi.aws.com vol-0a)", "pv-2 (nfs filer:/exports/2)"),
     snapshot_clock_utc="2026-11-22T02:08:01.250000+00:00",
     lost_s=3726,

@@ -6,11 +6,11 @@ import json
 
 from orchestrator.adapters.screen.run_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
-from orchestrator.core.model.restored import restored_from
-from orchestrator.core.proof.evidence import Census, Evidence, MemberEvidence, ResourceEvidence
-from orchestrator.core.report.evidence import MOST_RESOURCES, evidence_lines, resource_rows
+from orchestrator.core.model.restored import restored_state
+from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence
+from orchestrator.core.report.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
 from orchestrator.core.report.json_output import result_json
-from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.result import RunResult
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
 from tests.unit.core.report.sample_evidence import COUNTS, SNAPSHOT, R, evidence, member
@@ -18,7 +18,7 @@ from tests.unit.core.report.sample_evidence import COUNTS, SNAPSHOT, R, evidence
 
 def test_evidence(printed: Printed) -> None:
     for width in (80, 120):
-        text = printed(print_evidence, restored_from(SNAPSHOT), evidence(), width=width)
+        text = printed(print_evidence, restored_state(SNAPSHOT), evidence(), width=width)
         assert_golden(f"evidence-{width}.txt", text)
 
 
@@ -26,12 +26,12 @@ def test_a_member_that_tells_nothing_and_one_with_another_id(printed: Printed) -
     silent = MemberEvidence(host="master-2", member="etcd1", id_predicted="abc")
     odd = member(0, id="1234", alarms=("NOSPACE",), compacted_revision=R + 10, keys_then=None)
     found = evidence(members=(odd, silent), resources=(), stale=(), missing=("the keys could not be read: no",))
-    assert_golden("evidence-odd.txt", printed(print_evidence, restored_from(SNAPSHOT), found, width=100))
+    assert_golden("evidence-odd.txt", printed(print_evidence, restored_state(SNAPSHOT), found, width=100))
 
 
 def test_nothing_could_be_read(printed: Printed) -> None:
     found = Evidence(revision=R, snapshot_keys=3, missing=("master-1: no answer",))
-    text = printed(print_evidence, restored_from(SNAPSHOT), found)
+    text = printed(print_evidence, restored_state(SNAPSHOT), found)
     assert "not read  master-1: no answer" in text
     assert evidence_lines(found) == (("not read", "master-1: no answer"),)
 
@@ -41,7 +41,7 @@ def test_many_resources_are_cut() -> None:
         ResourceEvidence(resource=f"kind-{number}", before=None, snapshot=0, now=number) for number in range(30)
     )
     lines = list(resource_rows(evidence(resources=rows)))
-    assert len(lines) == 1 + MOST_RESOURCES + 2
+    assert len(lines) == 1 + MAX_RESOURCE_ROWS + 2
     assert lines[1] == ("kind-29", "-", "0", "29")
     assert lines[-2][0] == "9 more resources (all with --json)"
     assert lines[-1] == ("1 resource with equal numbers", "-", "0", "0")
@@ -50,24 +50,24 @@ def test_many_resources_are_cut() -> None:
 def test_without_node_leases_no_node_is_called_dead() -> None:
     etcd = builders.masters()["master-1"].member.config
     assert etcd is not None
-    census = Census("/registry/", R)
+    census = KeyCensus("/registry/", R)
     census.add(b"/registry/minions/w1", 5)
-    assert census.stale("master-1", etcd) == ()
+    assert census.stale_objects("master-1", etcd) == ()
 
 
 def test_what_nobody_compared_is_unknown_before() -> None:
-    census = Census("/registry/", R)
+    census = KeyCensus("/registry/", R)
     census.add(b"/registry/pods/a/b", 5)
     uncompared = (ResourceCount(resource="nodes", snapshot=2, live=None),)
-    assert [(row.resource, row.before, row.snapshot, row.now) for row in census.resources(uncompared)] == [
+    assert [(row.resource, row.before, row.snapshot, row.now) for row in census.resource_counts(uncompared)] == [
         ("nodes", None, 2, 0),
         ("pods", None, 0, 1),
     ]
-    assert census.resources(COUNTS)[-1].before == 12_000
+    assert census.resource_counts(COUNTS)[-1].before == 12_000
 
 
 def test_evidence_json() -> None:
-    document = json.loads(result_json(builders.plan(), Result(), 1.0, evidence()).model_dump_json())["evidence"]
+    document = json.loads(result_json(builders.plan(), RunResult(), 1.0, evidence()).model_dump_json())["evidence"]
     assert document["members"][0]["hash_kv"] == str(SNAPSHOT.hash_kv)
     assert document["stale"][0] == {"kind": "node", "name": "w2", "host": "", "command": "kubectl delete node w2"}
     assert {row["resource"]: row["now"] for row in document["resources"]}["pods"] == 2

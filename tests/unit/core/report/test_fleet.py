@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from xml.etree import ElementTree as Xml
 
-from orchestrator.adapters.screen.pieces import print_lines, print_rows
+from orchestrator.adapters.screen.layout import print_lines, print_rows
 from orchestrator.core.report.fleet import (
     ClusterResult,
-    Verdict,
+    ClusterVerdict,
     fleet_footer,
     fleet_rows,
     junit_xml,
-    verdict_of,
-    worst_last,
+    sort_worst_last,
+    verdict_for_exit_code,
 )
 from tests.support.screens import Printed, assert_golden
 
@@ -21,7 +21,7 @@ def result(cluster: str, what: str, exit_code: int = 0, age_s: int | None = None
     return ClusterResult(
         cluster=cluster,
         inventory=f"clusters/{cluster}.yml",
-        verdict=verdict_of(exit_code),
+        verdict=verdict_for_exit_code(exit_code),
         what=what,
         age_s=age_s,
         took_s=2.04,
@@ -39,21 +39,21 @@ RESULTS = (
 
 
 def test_table(printed: Printed) -> None:
-    found = worst_last(RESULTS)
+    found = sort_worst_last(RESULTS)
     table = printed(print_rows, fleet_rows(found), width=120)
     assert_golden("fleet.txt", table + printed(print_lines, (fleet_footer(found),), width=120))
 
 
 def test_a_cluster_that_says_nothing_has_its_row() -> None:
-    assert list(fleet_rows([result("prod-1", "", 1)]))[1] == ("prod-1", Verdict.FAILED, "", "")
+    assert list(fleet_rows([result("prod-1", "", 1)]))[1] == ("prod-1", ClusterVerdict.FAILED, "", "")
 
 
 def test_exit_codes_make_the_verdict() -> None:
     """A blocked, halted or unproven cluster has answered; one that nobody could ask has not."""
-    assert {code: verdict_of(code) for code in (0, 1, 3, 4, 10, 11, 12, 20, 64)} == {
-        0: Verdict.GOOD,
-        **dict.fromkeys((3, 10, 20), Verdict.BAD),
-        **dict.fromkeys((1, 4, 11, 12, 64), Verdict.FAILED),
+    assert {code: verdict_for_exit_code(code) for code in (0, 1, 3, 4, 10, 11, 12, 20, 64)} == {
+        0: ClusterVerdict.GOOD,
+        **dict.fromkeys((3, 10, 20), ClusterVerdict.BAD),
+        **dict.fromkeys((1, 4, 11, 12, 64), ClusterVerdict.FAILED),
     }
 
 

@@ -9,13 +9,13 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.model.outcome import ActionRecord, ActionState, Answer
+from orchestrator.core.model.outcome import ActionRecord, ActionState, ProbeAnswer
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.workers import Workers
-from orchestrator.core.report.outlook import outlook
-from orchestrator.core.runs.progress import failure_of
-from orchestrator.core.runs.result import StepEnd
+from orchestrator.core.plans.workers import WorkerRestartPlanner
+from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.runs.progress import step_failure_error
+from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
@@ -65,7 +65,7 @@ def test_status_tells_the_same_reason_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200))
     records = {name: [ActionRecord("claim.take", 1, ActionState.ENDED, 0)] for name in plan.masters}
     records |= {name: [ActionRecord("workers.restart", 1, ActionState.RUNNING, None)] for name in WORKERS[:120]}
-    text = printed(print_status, plan, records, {}, "prod-1.yml", outlook(plan, records, {}), width=200)
+    text = printed(print_status, plan, records, {}, "prod-1.yml", summarize_status(plan, records, {}), width=200)
     assert "worker-1, worker-2, worker-3 and 117 more: workers.restart is running" in text
     assert text.count("is running") == 1
 
@@ -73,10 +73,12 @@ def test_status_tells_the_same_reason_once(printed: Printed) -> None:
 def test_an_error_names_the_first_failures() -> None:
     step = builders.plan().phases[0].steps[0]
     ends = [
-        StepEnd(step.model_copy(update={"id": f"workers.restart/{name}", "host": name}), False, Answer.NO, "not ready")
+        StepResult(
+            step.model_copy(update={"id": f"workers.restart/{name}", "host": name}), False, ProbeAnswer.NO, "not ready"
+        )
         for name in WORKERS
     ]
-    error = failure_of(PhaseName.WORKERS, ends, builders.RUN)
+    error = step_failure_error(PhaseName.WORKERS, ends, builders.RUN)
     assert isinstance(step, Step)
     assert error.message.count("not ready") == 10
     assert error.message.endswith("\n  and 190 more")
@@ -106,5 +108,5 @@ def test_the_heartbeat_names_those_that_take_longest(screen: Screen) -> None:
 @pytest.mark.parametrize(("batch", "poll_s"), [(1, 2.0), (20, 2.0), ("25%", 5.0), (200, 20.0)])
 def test_masters_are_asked_ten_times_a_second_at_most(batch: int | str, poll_s: float) -> None:
     cluster = builders.inventory(workers=200, batch=batch)
-    phase = Workers(cluster, builders.masters(), KUBLR, builders.RUN, with_masters=False).phase()
+    phase = WorkerRestartPlanner(cluster, builders.masters(), KUBLR, builders.RUN, with_masters=False).phase()
     assert {step.done_if.poll_s for step in phase.steps if step.done_if} == {poll_s}

@@ -13,10 +13,18 @@ import pytest
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.pages import HTML, IDLE_S, MARKDOWN, WIDTH, page, scale_of, timeline
-from orchestrator.core.report.run_report import End, make_report, read_report
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.timeline import Event, in_time, marker_events
+from orchestrator.core.report.pages import (
+    HTML_TEMPLATE,
+    MARKDOWN_TEMPLATE,
+    MAX_IDLE_S,
+    TIMELINE_WIDTH,
+    build_scale,
+    build_timeline,
+    render_report,
+)
+from orchestrator.core.report.run_report import AttemptResult, make_report, read_report
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import format_utc
 from tests.support import builders
 from tests.unit.core.report.sample_report import BEGAN_S, PROOF, history, report_of
@@ -40,7 +48,7 @@ class Reader(HTMLParser):
 
 
 def test_the_page_needs_nothing_else() -> None:
-    read = Reader(page(read_templates(), HTML, report_of(builders.plan())))
+    read = Reader(render_report(read_templates(), HTML_TEMPLATE, report_of(builders.plan())))
     assert not {"script", "link", "iframe", "img"} & set(read.tags)
     assert read.loads == []
     assert read.tags.count("svg") == 5
@@ -48,17 +56,17 @@ def test_the_page_needs_nothing_else() -> None:
 
 def test_what_hosts_say_is_text() -> None:
     report = report_of(builders.plan(), NASTY)
-    text = page(read_templates(), HTML, report)
+    text = render_report(read_templates(), HTML_TEMPLATE, report)
     assert "script" not in Reader(text).tags
     assert html.escape("</title><script>alert(1)</script>") in text
     assert "\x1b" not in text
-    markdown = page(read_templates(), MARKDOWN, report)
+    markdown = render_report(read_templates(), MARKDOWN_TEMPLATE, report)
     assert "\\<script>" in markdown
     assert "\x1b" not in markdown
 
 
 def test_tables_in_markdown_are_whole() -> None:
-    lines = page(read_templates(), MARKDOWN, report_of(builders.plan(), NASTY)).splitlines()
+    lines = render_report(read_templates(), MARKDOWN_TEMPLATE, report_of(builders.plan(), NASTY)).splitlines()
     for before, line in pairwise(lines):
         if before.startswith("|") and line.startswith("|"):
             assert len(re.findall(r"(?<!\\)\|", before)) == len(re.findall(r"(?<!\\)\|", line)), line
@@ -79,12 +87,12 @@ def test_an_attempt_that_failed_says_where_and_why() -> None:
     first = events[: next(number for number, it in enumerate(events) if it["kind"] == "attempt-ended") + 1]
     found = make_report(plan, first, "2026-11-22T04:00:00Z", BEGAN_S + 500)
     assert (found.is_complete, found.sentence) == (False, "stopped in 7/13 keep: exit 1: no space left")
-    assert "it goes on" in page(read_templates(), HTML, found)
+    assert "it goes on" in render_report(read_templates(), HTML_TEMPLATE, found)
 
 
 def test_a_page_of_hundreds_of_workers_is_small() -> None:
     plan = builders.plan(builders.inventory(masters=5, workers=200))
-    text = page(read_templates(), HTML, report_of(plan))
+    text = render_report(read_templates(), HTML_TEMPLATE, report_of(plan))
     assert len(text.encode()) < 300_000
     assert "more hosts: see report.json" in text
 
@@ -116,36 +124,38 @@ def test_the_longest_run_gives_small_pages() -> None:
         for it in plan.inventory.workers
     ]
     plan = plan.model_copy(update={"findings": tuple(warned)})
-    end = End(Result(proof=PROOF), 251.0)
+    end = AttemptResult(RunResult(proof=PROOF), 251.0)
     report = make_report(plan, tuple(longest_history(plan)), "2026-11-22T04:00:00Z", BEGAN_S + 9000, end=end)
-    assert len(page(read_templates(), HTML, report).encode()) < 300_000
-    assert len(page(read_templates(), MARKDOWN, report).encode()) < 65_000  # more does not fit into a ticket
+    assert len(render_report(read_templates(), HTML_TEMPLATE, report).encode()) < 300_000
+    assert (
+        len(render_report(read_templates(), MARKDOWN_TEMPLATE, report).encode()) < 65_000
+    )  # more does not fit into a ticket
 
 
 def test_a_day_between_two_attempts_is_drawn_short() -> None:
-    scale = scale_of((0.0, 30.0, 86430.0, 86460.0))
-    assert scale.place(30.0) == pytest.approx(30 / (60 + IDLE_S) * WIDTH)
-    assert (scale.place(0.0), scale.place(86460.0)) == (0.0, WIDTH)
-    assert scale_of(()).place(5.0) == WIDTH
+    scale = build_scale((0.0, 30.0, 86430.0, 86460.0))
+    assert scale.position(30.0) == pytest.approx(30 / (60 + MAX_IDLE_S) * TIMELINE_WIDTH)
+    assert (scale.position(0.0), scale.position(86460.0)) == (0.0, TIMELINE_WIDTH)
+    assert build_scale(()).position(5.0) == TIMELINE_WIDTH
 
 
 def test_every_bar_is_on_the_page() -> None:
-    _, bars = timeline(report_of(builders.plan()))
-    assert all(0 <= bar.x <= WIDTH and bar.width > 0 for found in bars.values() for bar in found)
+    _, bars = build_timeline(report_of(builders.plan()))
+    assert all(0 <= bar.x <= TIMELINE_WIDTH and bar.width > 0 for found in bars.values() for bar in found)
     assert {bar.kind for bar in bars["master-1"]} >= {"prepare", "stop", "data", "start", "failed"}
 
 
 def test_without_the_laptop_the_hosts_tell_the_story() -> None:
     """A reboot leaves no end of its step."""
     plan = builders.plan()
-    events = in_time(marker_events("worker-1", "1795317000 workers.restart/1-a/started", ()))
+    events = sort_events(marker_events("worker-1", "1795317000 workers.restart/1-a/started", ()))
     found = make_report(plan, events, "2026-11-22T04:00:00Z", BEGAN_S + 500, is_done=True)
     assert found.is_complete
     assert [(it.step, it.ok) for it in found.steps] == [("workers.restart", True)]
-    assert "unknown" in page(read_templates(), HTML, found)
+    assert "unknown" in render_report(read_templates(), HTML_TEMPLATE, found)
 
 
 def test_markdown_names_the_snapshot_and_its_sha256():
     plan = builders.plan()
-    text = page(read_templates(), MARKDOWN, report_of(plan, ""))
+    text = render_report(read_templates(), MARKDOWN_TEMPLATE, report_of(plan, ""))
     assert ("| snapshot | " in text, f"| sha256 | {plan.snapshot.sha256} |" in text) == (True, True)

@@ -15,8 +15,8 @@ from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, Vo
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Judge, Plan, Reboot
-from orchestrator.core.plans.workers import Workers
-from orchestrator.core.report.plan import NO_RETURN
+from orchestrator.core.plans.workers import WorkerRestartPlanner
+from orchestrator.core.report.plan import NO_RETURN_LABEL
 from orchestrator.core.text import shell_line
 from orchestrator.distros import KUBLR
 from orchestrator.kubernetes.volumes import Volume
@@ -70,7 +70,7 @@ def test_twice_verbose_shows_the_scripts(printed: Printed, whole_plan: Plan) -> 
 
 def test_point_of_no_return_stands_before_the_first_start(printed: Printed, whole_plan: Plan) -> None:
     steps = printed(print_plan, whole_plan).partition("What happens")[2]
-    assert steps.index("9/13 volumes") < steps.index(NO_RETURN) < steps.index("10/13 start")
+    assert steps.index("9/13 volumes") < steps.index(NO_RETURN_LABEL) < steps.index("10/13 start")
 
 
 def test_brief_plan_fits_on_a_screen(printed: Printed, whole_plan: Plan) -> None:
@@ -80,7 +80,7 @@ def test_brief_plan_fits_on_a_screen(printed: Printed, whole_plan: Plan) -> None
 
 def test_workers_alone(printed: Printed, whole_plan: Plan) -> None:
     cluster = builders.inventory(workers=3, restart=Restart.SERVICES, batch=2)
-    phase = Workers(cluster, builders.masters(), KUBLR, builders.RUN, with_masters=False).phase()
+    phase = WorkerRestartPlanner(cluster, builders.masters(), KUBLR, builders.RUN, with_masters=False).phase()
     cost = whole_plan.estimate.model_copy(update={"upload_bytes": 0, "kept_bytes": 0, "outage_s": 0})
     plan = whole_plan.model_copy(
         update={
@@ -94,7 +94,7 @@ def test_workers_alone(printed: Printed, whole_plan: Plan) -> None:
     )
     text = printed(print_plan, plan)
     assert text.startswith("Restart the workers of prod-1\n")
-    assert NO_RETURN not in text
+    assert NO_RETURN_LABEL not in text
     assert "2 hosts at a time; no more batches after a failure" in text
     assert "Plan: 3 workers to restart." in text
 
@@ -180,7 +180,7 @@ def test_a_hook_is_shown_with_all_that_it_is_told(printed: Printed, place: HookP
     plan = plan.model_copy(update={"volumes": known})
     text, verbose = printed(print_plan, plan, width=120), printed(print_plan, plan, verbose=1, width=120)
     steps = text.partition("What happens")[2]
-    phase = " ".join(steps[steps.index("9/13 volumes") : steps.index(NO_RETURN)].split())
+    phase = " ".join(steps[steps.index("9/13 volumes") : steps.index(NO_RETURN_LABEL)].split())
     assert f"{where} volumes.hook run /opt/put 'all of it'" in phase
     assert "ORCHESTRATOR_SNAPSHOT_SHA256" in phase
     assert phase.index("ORCHESTRATOR_FACTS is the path of a file with this whole plan") < phase.index(

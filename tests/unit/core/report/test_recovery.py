@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
-from orchestrator.adapters.screen.pieces import print_pairs
-from orchestrator.core.objects.recovery import Item, Outcome, Recovery, RecoveryAction, in_order
-from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
+from orchestrator.adapters.screen.layout import print_pairs
+from orchestrator.core.objects.recovery import (
+    RecoveryAction,
+    RecoveryItem,
+    RecoveryOutcome,
+    RecoveryPlan,
+    sort_for_writing,
+)
+from orchestrator.core.report.recovery import recovery_json, recovery_lines, recovery_result_lines
 from orchestrator.kubernetes.registry import ObjectKey
 from tests.support.screens import Printed, assert_golden
 
 PASSWORD = {"data": {"password": "hunter2"}}
 
 
-def item(resource: str, name: str, fate: RecoveryAction = RecoveryAction.CREATE, why: str = "") -> Item:
+def item(resource: str, name: str, fate: RecoveryAction = RecoveryAction.CREATE, why: str = "") -> RecoveryItem:
     namespace = "" if resource in ("namespaces", "persistentvolumes") else "shop"
-    return Item(ObjectKey(resource, namespace, name), fate, why, PASSWORD)
+    return RecoveryItem(ObjectKey(resource, namespace, name), fate, why, PASSWORD)
 
 
-GONE = Recovery(
-    in_order(
+GONE = RecoveryPlan(
+    sort_for_writing(
         (
             item("deployments", "web"),
             item("persistentvolumeclaims", "data"),
@@ -26,13 +32,13 @@ GONE = Recovery(
             item("namespaces", "shop"),
             item("configmaps", "prices"),
             item("configmaps", "flags"),
-            item("pods", "web-6f5-x7k2p", RecoveryAction.MADE_AGAIN),
-            item("jobs", "import", RecoveryAction.ENDED),
+            item("pods", "web-6f5-x7k2p", RecoveryAction.RECREATED_BY_CONTROLLER),
+            item("jobs", "import", RecoveryAction.FINISHED),
         )
     ),
     {},
 )
-LATE = Recovery(
+LATE = RecoveryPlan(
     (
         item("ingress", "web"),
         item(
@@ -53,7 +59,9 @@ def test_a_plan_names_what_it_creates_in_order(printed: Printed) -> None:
 
 def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
     text = printed(
-        print_pairs, (*recovery_lines("a.db", "prod-1", LATE), *result_lines(LATE, Outcome(LATE.refused))), width=200
+        print_pairs,
+        (*recovery_lines("a.db", "prod-1", LATE), *recovery_result_lines(LATE, RecoveryOutcome(LATE.rejections))),
+        width=200,
     )
     assert "configmaps shop/flags: data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit\n" in text
     assert "secrets shop/login: the object is encrypted at rest: aescbc key1\n" in text
@@ -62,7 +70,7 @@ def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
 
 
 def test_json_has_every_object_and_no_value() -> None:
-    found = recovery_json("a.db", "prod-1", LATE, Outcome(LATE.refused))
+    found = recovery_json("a.db", "prod-1", LATE, RecoveryOutcome(LATE.rejections))
     assert (found.kind, found.written, len(found.objects)) == ("recovery", 0, 3)
     first = found.objects[0]
     assert (first.resource, first.name, first.fate, first.refused) == ("ingress", "web", "create", first.failed)

@@ -13,9 +13,9 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.json_output import plan_json, result_json, status_json
-from orchestrator.core.report.outlook import holder_lines
-from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.status import State
+from orchestrator.core.report.run_status import holder_lines
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.status import ProgressState
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 from tests.support.screens import Printed
@@ -38,7 +38,7 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
 
 
 def test_result_of_a_resumed_run_says_what_it_did_not_see(printed: Printed) -> None:
-    text = printed(print_result, builders.plan(), Result(), 20.0, "prod-1.yml", width=120)
+    text = printed(print_result, builders.plan(), RunResult(), 20.0, "prod-1.yml", width=120)
     assert "outage      unknown: an earlier attempt stopped the services\n" in text
     assert "as an earlier attempt proved" in text
     assert "cluster id" not in text
@@ -123,19 +123,19 @@ def test_newest_attempt_decides() -> None:
     hosts.mark("master-2", "stop.unit.kublr", ActionState.ENDED, 7, attempt=2)
     stop = hosts.stands()["stop"]
     assert stop == {
-        State.DONE: ("master-1",),
-        State.RUNNING: (),
-        State.DOUBT: ("master-2",),
-        State.LEFT: ("master-3",),
+        ProgressState.DONE: ("master-1",),
+        ProgressState.RUNNING: (),
+        ProgressState.DOUBT: ("master-2",),
+        ProgressState.LEFT: ("master-3",),
     }
 
 
 def test_phases_before_the_open_one_are_done_and_after_it_are_left() -> None:
     stands = in_stop().stands()
     masters = ("master-1", "master-2", "master-3")
-    assert stands["stage"][State.DONE] == masters  # pushes leave no marker
-    assert stands["keep"][State.LEFT] == masters
-    assert stands["workers"][State.LEFT] == ("worker-1", "worker-2")
+    assert stands["stage"][ProgressState.DONE] == masters  # pushes leave no marker
+    assert stands["keep"][ProgressState.LEFT] == masters
+    assert stands["workers"][ProgressState.LEFT] == ("worker-1", "worker-2")
 
 
 def test_run_that_came_to_its_end(printed: Printed) -> None:
@@ -150,7 +150,7 @@ def test_run_that_came_to_its_end(printed: Printed) -> None:
 
 def test_run_that_has_not_begun() -> None:
     stands = Hosts(builders.plan()).stands()
-    assert all(not hosts[State.DONE] for hosts in stands.values())
+    assert all(not hosts[ProgressState.DONE] for hosts in stands.values())
 
 
 def test_status_json() -> None:

@@ -26,7 +26,7 @@ MIB = 1 << 20
 
 
 def show_plan(console: Console) -> None:
-    print_plan(console, PLAN, next_step=NEXT)
+    print_plan(console, PLAN, next_command=NEXT)
 
 
 def show_brief(console: Console) -> None:

@@ -2,26 +2,26 @@
 
 import pytest
 
-from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.master import masters_of
-from orchestrator.core.plans.restore import Restore, strategy_of
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.report.down import down_lines
 from orchestrator.core.runs.down import still_down
-from orchestrator.core.runs.late import why_not_late
-from orchestrator.core.runs.way_out import way_out
+from orchestrator.core.runs.late import late_refusal_reason
+from orchestrator.core.runs.way_out import way_out_command
 from orchestrator.distros import KUBEADM
 from orchestrator.etcd.details import Bump
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
 
-TOOL = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")
+TOOL = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
 VIEWS = {name: altered(self_contained(view), tools=(TOOL,)) for name, view in masters(quorum=True).items()}
 
 
 def kubeadm_plan():
-    strategy = strategy_of("manual", snapshot_facts(), masters_of(inventory(), VIEWS, RUN), KUBEADM, RUN)
-    phases = Restore(inventory(), VIEWS, KUBEADM, strategy, RUN, LAPTOP).phases()
+    strategy = make_strategy("manual", snapshot_facts(), build_masters(inventory(), VIEWS, RUN), KUBEADM, RUN)
+    phases = RestorePlanner(inventory(), VIEWS, KUBEADM, strategy, RUN, LAPTOP).phases()
     return plan(views=VIEWS, strategy="manual").model_copy(update={"phases": phases})
 
 
@@ -73,14 +73,14 @@ def test_what_an_earlier_run_has_stopped_stays_down_until_this_one_starts_it():
     [(False, "commit", "abort"), (True, "start", "rollback"), (False, "start", "restore")],
 )
 def test_way_out_never_leads_onto_data_without_a_quorum(quorum, phase, command):
-    assert way_out(plan(views=masters(quorum=quorum)), PhaseName(phase)).words[0] == command
+    assert way_out_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).words[0] == command
 
 
 def test_late_is_refused_with_the_true_reason():
     early = plan(views=VIEWS, strategy="manual", bump=Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1))
     held = done_until(early, "stop.hold")
-    assert "has not seen every master held" in why_not_late(early, held, ["master-3"])
-    assert why_not_late(early, done_until(early, "stop.processes"), ["master-3"]) == ""
-    assert "not a quorum" in why_not_late(early, held, ["master-2", "master-3"])
-    assert "must be stopped first" in why_not_late(plan(views=VIEWS, strategy="manual"), held, ["master-3"])
-    assert "manual strategy" in why_not_late(plan(), held, ["master-3"])
+    assert "has not seen every master held" in late_refusal_reason(early, held, ["master-3"])
+    assert late_refusal_reason(early, done_until(early, "stop.processes"), ["master-3"]) == ""
+    assert "not a quorum" in late_refusal_reason(early, held, ["master-2", "master-3"])
+    assert "must be stopped first" in late_refusal_reason(plan(views=VIEWS, strategy="manual"), held, ["master-3"])
+    assert "manual strategy" in late_refusal_reason(plan(), held, ["master-3"])

@@ -6,9 +6,16 @@ import pytest
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.report.outlook import outlook
-from orchestrator.core.runs.late import late_masters, marker_of, may_go_on, missed_phases, next_phase, without_late
-from orchestrator.core.runs.status import State, forgotten, is_released, phase_states
+from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.runs.late import (
+    late_marker,
+    late_masters,
+    may_continue_with,
+    missed_phases,
+    next_phase,
+    without_late,
+)
+from orchestrator.core.runs.status import ProgressState, is_released, missing_markers, phase_states
 from tests.sim.cluster import INVENTORY, RUN, make_plan
 
 PLAN = make_plan(INVENTORY, RUN, manual=True)
@@ -30,7 +37,7 @@ def records(*told: str, before: int = START) -> dict[str, list[ActionRecord]]:
         ended(step.name) for phase in PLAN.phases[:before] for step in phase.steps if step.host == "master-3"
     ]
     for host in told:
-        found[host].append(ended(marker_of("master-3")))
+        found[host].append(ended(late_marker("master-3")))
     return found
 
 
@@ -38,8 +45,8 @@ def test_a_run_continues_at_the_start_for_its_late_master() -> None:
     late = records("master-1", "master-2")
     assert late_masters(PLAN, late) == {"master-3"}
     assert next_phase(PLAN, late) == START
-    assert forgotten(PLAN, late) == {}
-    assert " start" in outlook(PLAN, late, {}).sentence.split(",")[0]
+    assert missing_markers(PLAN, late) == {}
+    assert " start" in summarize_status(PLAN, late, {}).sentence.split(",")[0]
 
 
 def test_a_late_master_alone_goes_through_the_phases_that_it_has_missed() -> None:
@@ -48,22 +55,22 @@ def test_a_late_master_alone_goes_through_the_phases_that_it_has_missed() -> Non
     assert [phase.name for phase in missed] == ["down", "keep", "commit"]
     assert {step.host for phase in missed for step in phase.steps} == {"master-3"}
     assert {look.host for phase in missed if phase.barrier for look in phase.barrier.looks} == {"master-3"}
-    assert forgotten(PLAN, late) == {}
+    assert missing_markers(PLAN, late) == {}
     keep = phase_states(PLAN, late)[NAMES.index(PhaseName.KEEP)]
-    assert (keep.hosts[State.DONE], keep.hosts[State.LEFT]) == (("master-1", "master-2"), ("master-3",))
+    assert (keep.hosts[ProgressState.DONE], keep.hosts[ProgressState.LEFT]) == (("master-1", "master-2"), ("master-3",))
 
 
 def test_a_late_master_that_does_not_answer_is_not_shown_as_stopped() -> None:
     late = records("master-1", "master-2")
     del late["master-3"]
-    assert phase_states(PLAN, late)[NAMES.index(PhaseName.STOP)].hosts[State.LEFT] == ("master-3",)
+    assert phase_states(PLAN, late)[NAMES.index(PhaseName.STOP)].hosts[ProgressState.LEFT] == ("master-3",)
 
 
 def test_a_master_stays_late_if_one_of_those_that_know_it_is_silent() -> None:
     late = records("master-1", "master-2", before=NAMES.index(PhaseName.DOWN))
     del late["master-2"]
     assert late_masters(PLAN, late) == {"master-3"}
-    assert forgotten(PLAN, late, {"master-2"}) == {}
+    assert missing_markers(PLAN, late, {"master-2"}) == {}
 
 
 def test_a_late_master_is_not_released_before_its_api_server_is_seen() -> None:
@@ -73,18 +80,18 @@ def test_a_late_master_is_not_released_before_its_api_server_is_seen() -> None:
 
 def test_a_late_master_without_the_marker_of_its_hold_was_reset() -> None:
     late = records("master-1", "master-2", before=NAMES.index(PhaseName.STOP))
-    assert forgotten(PLAN, late)["master-3"].startswith("stop.hold was done")
+    assert missing_markers(PLAN, late)["master-3"].startswith("stop.hold was done")
 
 
 def test_one_master_alone_does_not_make_another_late() -> None:
     told = records("master-1")
     assert late_masters(PLAN, told) == frozenset()
-    assert list(forgotten(PLAN, told)) == ["master-3"]
+    assert list(missing_markers(PLAN, told)) == ["master-3"]
 
 
 def test_one_master_alone_does_not_make_all_others_late() -> None:
     told = records("master-1")
-    told["master-1"].append(ended(marker_of("master-2")))
+    told["master-1"].append(ended(late_marker("master-2")))
     assert late_masters(PLAN, told) == frozenset()
 
 
@@ -119,8 +126,8 @@ def test_no_master_alone_says_that_the_workers_are_done(told: int, name: PhaseNa
 
 @pytest.mark.parametrize(("masters", "may"), [(3, True), (2, True), (1, False)])
 def test_only_a_quorum_goes_on(masters: int, may: bool) -> None:
-    assert may_go_on(PLAN, PLAN.masters[:masters]) is may
+    assert may_continue_with(PLAN, PLAN.masters[:masters]) is may
 
 
 def test_an_aided_restore_waits_for_all() -> None:
-    assert not may_go_on(make_plan(INVENTORY, RUN), PLAN.masters)
+    assert not may_continue_with(make_plan(INVENTORY, RUN), PLAN.masters)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, SettleResult
-from orchestrator.core.runs.markers import Part, parse_ends, parse_part, parse_settle
+from orchestrator.core.runs.markers import PartialUpload, parse_outcomes, parse_settle, parse_upload_state
 
 
 def test_settle_reports_every_act() -> None:
@@ -42,7 +42,9 @@ def test_settle_refused() -> None:
 
 def test_a_login_shell_may_greet() -> None:
     assert parse_settle("Welcome to master-1!\n\nsettled\n") == SettleResult()
-    assert parse_ends("Welcome to master-1!\nended 0\n hello\n \n") == (ActionOutcome(ActionResult.DONE, 0, "hello\n"),)
+    assert parse_outcomes("Welcome to master-1!\nended 0\n hello\n \n") == (
+        ActionOutcome(ActionResult.DONE, 0, "hello\n"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -90,31 +92,31 @@ FENCED = ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken ove
     ],
 )
 def test_ends_of_acts_that_travelled_together(answer: str, ends: tuple[ActionOutcome, ...]) -> None:
-    assert parse_ends(answer) == ends
+    assert parse_outcomes(answer) == ends
 
 
 def test_what_an_act_prints_is_never_read_as_an_answer() -> None:
-    (outcome,) = parse_ends("ended 1\n log\n ended 0\x85ended 0\n fenced 9-x\n \n")
+    (outcome,) = parse_outcomes("ended 1\n log\n ended 0\x85ended 0\n fenced 9-x\n \n")
     assert outcome == ActionOutcome(ActionResult.FAILED, 1, "log\nended 0\x85ended 0\nfenced 9-x\n", "exit status 1")
 
 
 @pytest.mark.parametrize("answer", ["", "ended\n", "ended soon\n", "sh: out of memory\n", "greeting\n ended 0\n"])
 def test_an_unreadable_answer_tells_nothing(answer: str) -> None:
     with pytest.raises(ValueError):
-        parse_ends(answer)
+        parse_outcomes(answer)
 
 
 @pytest.mark.parametrize(
     ("answer", "stands"),
     [
-        ("have 1048576 abcd\n", Part(1048576, "abcd")),
+        ("have 1048576 abcd\n", PartialUpload(1048576, "abcd")),
         ("whole\n", ActionOutcome(ActionResult.DONE, 0)),
         ("wrong abcd\n", ActionOutcome(ActionResult.FAILED, detail="the file that arrived has sha256 abcd")),
         ("fenced 3-e5f6\n", ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken over this host")),
         ("busy\n", ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")),
     ],
 )
-def test_part_and_finish_tell_how_a_push_stands(answer: str, stands: Part | ActionOutcome) -> None:
-    assert parse_part(answer) == stands
+def test_part_and_finish_tell_how_a_push_stands(answer: str, stands: PartialUpload | ActionOutcome) -> None:
+    assert parse_upload_state(answer) == stands
     with pytest.raises(ValueError, match="push"):
-        parse_part("")
+        parse_upload_state("")

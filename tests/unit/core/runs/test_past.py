@@ -8,10 +8,10 @@ import pytest
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.plans.undo.rollback import check_rollback
-from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
-from orchestrator.core.runs.markers import parse_acts
-from orchestrator.core.runs.past import RunHistory, Seen, finished_with, had_plan, past_runs
-from orchestrator.core.runs.timeline import moment
+from orchestrator.core.report.runs import describe_outcome, kept_data_lines, run_rows, runs_json
+from orchestrator.core.runs.markers import parse_action_records
+from orchestrator.core.runs.past import ObservedRun, RunHistory, had_plan, past_runs, runs_finished_with
+from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
@@ -19,13 +19,13 @@ DONE = tuple(ActionRecord(step, 1, ActionState.ENDED, 0) for step in ("claim.tak
 RELEASED = dict.fromkeys(PLAN.masters, DONE)
 
 
-def seen(run: str, records: Any = RELEASED, undone_by: str = "", **changed: Any) -> Seen:
-    return Seen(PLAN.model_copy(update={"run": run, **changed}), records, undone_by)
+def seen(run: str, records: Any = RELEASED, undone_by: str = "", **changed: Any) -> ObservedRun:
+    return ObservedRun(PLAN.model_copy(update={"run": run, **changed}), records, undone_by)
 
 
 def test_only_the_newest_restore_can_be_rolled_back() -> None:
     new, old = past_runs((seen("r2"), seen("r1")))
-    assert (new.can, old.can) == (("rollback", "finish"), ("finish",))
+    assert (new.commands, old.commands) == (("rollback", "finish"), ("finish",))
 
 
 def test_rollback_of_a_superseded_restore_names_the_later_ones() -> None:
@@ -38,50 +38,50 @@ def test_rollback_of_a_superseded_restore_names_the_later_ones() -> None:
 
 def test_a_restore_that_was_rolled_back_supersedes_nothing() -> None:
     *_, old = past_runs((seen("r3", kind="rollback", undoes="r2"), seen("r2", undone_by="r3"), seen("r1")))
-    assert (old.superseded_by, old.can) == ((), ("rollback", "finish"))
+    assert (old.superseded_by, old.commands) == ((), ("rollback", "finish"))
 
 
 def test_no_rollback_is_offered_onto_data_without_a_quorum() -> None:
-    (run,) = past_runs((Seen(builders.plan(), RELEASED),))
-    assert run.can == ("finish",)
+    (run,) = past_runs((ObservedRun(builders.plan(), RELEASED),))
+    assert run.commands == ("finish",)
     assert [finding.name for finding in check_rollback(run.plan, ())] == ["old-quorum"]
 
 
 def test_a_run_stays_complete_after_masters_are_replaced() -> None:
     (run,) = past_runs((seen("r1", {"master-1": DONE, "master-2": (), "master-3": ()}),))
-    assert (outcome(run), run.can) == ("complete", ("finish",))
+    assert (describe_outcome(run), run.commands) == ("complete", ("finish",))
 
 
 def test_a_finished_run_keeps_nothing() -> None:
     _, restore = past_runs((seen("r2", kind="finish", undoes="r1"), seen("r1")))
-    assert (restore.can, outcome(restore)) == ((), "complete, finished by r2")
+    assert (restore.commands, describe_outcome(restore)) == ((), "complete, finished by r2")
 
 
 def test_a_run_that_was_undone() -> None:
     back, restore = past_runs((seen("r2", kind="rollback", undoes="r1"), seen("r1", undone_by="r2")))
-    assert (restore.can, outcome(restore)) == ((), "undone by r2")
-    assert back.can == ("finish",)
+    assert (restore.commands, describe_outcome(restore)) == ((), "undone by r2")
+    assert back.commands == ("finish",)
 
 
 def test_finish_sweeps_earlier_undos_but_no_restore_that_could_be_rolled_back() -> None:
     runs = past_runs((seen("r4"), seen("r3", kind="rollback", undoes="r2"), seen("r2", undone_by="r3"), seen("r1")))
-    assert finished_with(runs[0], runs, sweeps=True) == ("r3", "r2")
-    assert finished_with(runs[0], runs, sweeps=False) == ()
-    assert finished_with(runs[1], runs, sweeps=False) == ("r2",)
+    assert runs_finished_with(runs[0], runs, include_earlier_undos=True) == ("r3", "r2")
+    assert runs_finished_with(runs[0], runs, include_earlier_undos=False) == ()
+    assert runs_finished_with(runs[1], runs, include_earlier_undos=False) == ("r2",)
 
 
 def test_a_run_that_did_not_get_through_says_where_it_stopped() -> None:
     begun = {"master-1": (ActionRecord("stop.hold", 1, ActionState.ENDED, 0),), "master-2": ()}
     (found,) = past_runs((seen("r1", begun),))
-    assert (outcome(found), found.can) == ("stopped in stop", ())
+    assert (describe_outcome(found), found.commands) == ("stopped in stop", ())
 
 
 def test_rows_and_json() -> None:
     found = RunHistory(past_runs((seen("r1"),)), {"r0": "it is damaged"})
-    now_s = moment(builders.MADE_AT_UTC) + 120
+    now_s = to_unix_time(builders.MADE_AT_UTC) + 120
     assert list(run_rows(found, now_s))[1] == ("r1", "restore", "2m ago", "complete")
     assert list(run_rows(found, now_s))[2] == ("r0", "?", "?", "unreadable")
-    assert left_lines(found.runs[0], "prod.yml")[1:] == (
+    assert kept_data_lines(found.runs[0], "prod.yml")[1:] == (
         ("rollback", "orchestrator rollback -i prod.yml r1"),
         ("finish", "orchestrator finish -i prod.yml r1"),
     )
@@ -94,6 +94,6 @@ def test_rows_and_json() -> None:
     [("commit.swap", True), ("rehearse.serve", False), ("backup.remove", False), ("stage.etcd", False)],
 )
 def test_a_backup_or_a_rehearsal_is_no_run_with_a_lost_plan(step, expected):
-    records = parse_acts(f"act {step} 1-abcdef done 0")
+    records = parse_action_records(f"act {step} 1-abcdef done 0")
     assert len(records) == 1
     assert had_plan({"master-1": records}) is expected

@@ -5,25 +5,32 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Answer, ProbeVerdict
+from orchestrator.core.model.outcome import (
+    ActionOutcome,
+    ActionRecord,
+    ActionResult,
+    ActionState,
+    ProbeAnswer,
+    ProbeVerdict,
+)
 from orchestrator.core.model.plan import Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.outlook import outlook
-from orchestrator.core.runs.phases import PHASES, open_phase, point_of_no_return
+from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.runs.phases import PHASES, last_started_phase, point_of_no_return
 from orchestrator.core.runs.progress import (
-    Before,
+    PriorResult,
     barrier_error,
+    batchable_step_count,
     batches,
-    by_host,
-    failure_of,
+    group_by_host,
     judge_past,
-    look_after,
-    refusal,
-    rounds,
-    travel_together,
+    phase_rounds,
+    rerun_refusal,
+    step_failure_error,
+    trailing_query,
 )
-from orchestrator.core.runs.result import StepEnd
-from orchestrator.core.runs.status import forgotten, phase_states
+from orchestrator.core.runs.result import StepResult
+from orchestrator.core.runs.status import missing_markers, phase_states
 from orchestrator.core.text import one_per_line
 from orchestrator.core.timeouts import STAGGER_S
 from orchestrator.errors import (
@@ -52,35 +59,37 @@ ENDED, WAITING, RUNNING, DIED = ActionState.ENDED, ActionState.WAITING, ActionSt
 @pytest.mark.parametrize(
     ("records", "before"),
     [
-        ((), Before.NEVER),
-        ((record(1, WAITING),), Before.NEVER),
-        ((record(1, ENDED, 0),), Before.DONE),
-        ((record(1, ENDED, 3),), Before.FAILED),
-        ((record(1, DIED),), Before.DIED),
-        ((record(1, RUNNING),), Before.DIED),  # not ours: of an attempt that is over
-        ((record(2, ENDED, 0), record(1, DIED)), Before.DONE),  # the newest decides, whatever their order
-        ((record(2, DIED), record(1, ENDED, 0)), Before.DIED),
-        ((record(10, ENDED, 1), record(9, ENDED, 0)), Before.FAILED),
-        ((record(2, WAITING), record(1, ENDED, 0)), Before.DONE),  # the newest that has begun
-        ((record(1, ENDED, 0, name="keep.other"),), Before.NEVER),
+        ((), PriorResult.NEVER),
+        ((record(1, WAITING),), PriorResult.NEVER),
+        ((record(1, ENDED, 0),), PriorResult.DONE),
+        ((record(1, ENDED, 3),), PriorResult.FAILED),
+        ((record(1, DIED),), PriorResult.DIED),
+        ((record(1, RUNNING),), PriorResult.DIED),  # not ours: of an attempt that is over
+        ((record(2, ENDED, 0), record(1, DIED)), PriorResult.DONE),  # the newest decides, whatever their order
+        ((record(2, DIED), record(1, ENDED, 0)), PriorResult.DIED),
+        ((record(10, ENDED, 1), record(9, ENDED, 0)), PriorResult.FAILED),
+        ((record(2, WAITING), record(1, ENDED, 0)), PriorResult.DONE),  # the newest that has begun
+        ((record(1, ENDED, 0, name="keep.other"),), PriorResult.NEVER),
     ],
 )
-def test_the_newest_attempt_decides(records: tuple[ActionRecord, ...], before: Before) -> None:
+def test_the_newest_attempt_decides(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
     assert judge_past(step(), records) is before
 
 
-@pytest.mark.parametrize("past", list(Before))
+@pytest.mark.parametrize("past", list(PriorResult))
 @pytest.mark.parametrize(("rerunnable", "push"), [(False, False), (True, False), (False, True)])
-def test_what_died_or_failed_runs_again_only_where_that_is_safe(past: Before, rerunnable: bool, push: bool) -> None:
-    said = refusal(step(rerunnable=rerunnable, push=push), past)
-    assert bool(said) is (past in (Before.DIED, Before.FAILED) and not rerunnable and not push)
+def test_what_died_or_failed_runs_again_only_where_that_is_safe(
+    past: PriorResult, rerunnable: bool, push: bool
+) -> None:
+    said = rerun_refusal(step(rerunnable=rerunnable, push=push), past)
+    assert bool(said) is (past in (PriorResult.DIED, PriorResult.FAILED) and not rerunnable and not push)
     if said:
         assert said.startswith(f"it {past} in an earlier attempt")
 
 
 def test_steps_of_each_host_keep_their_order() -> None:
     steps = [step("a.x", "m1"), step("a.x", "m2"), step("a.y", "m1")]
-    assert [[it.id for it in steps] for steps in by_host(steps)] == [["a.x/m1", "a.y/m1"], ["a.x/m2"]]
+    assert [[it.id for it in steps] for steps in group_by_host(steps)] == [["a.x/m1", "a.y/m1"], ["a.x/m2"]]
 
 
 LOOK = Query(host="master-1", call=Exec(argv=("true",)))
@@ -101,30 +110,30 @@ LOOK = Query(host="master-1", call=Exec(argv=("true",)))
 )
 def test_steps_travel_together_unless_something_must_be_seen_between(steps: tuple[Step, ...], number: int) -> None:
     records = {"master-1": [record(1, DIED)]}
-    assert travel_together(steps, records, time_has_passed=False) == number
+    assert batchable_step_count(steps, records, time_has_passed=False) == number
 
 
 def test_a_resumed_run_looks_before_each_step_that_has_a_look() -> None:
     asks = {"done_if": Probe(looks=(LOOK,))}, {"requires": Probe(looks=(LOOK,))}
     for asked in asks:
         steps = (step("down.a"), step("down.b").model_copy(update=asked))
-        assert travel_together(steps, {}, time_has_passed=False) == 2
-        assert travel_together(steps, {}, time_has_passed=True) == 1
-    assert travel_together((step("down.a"), step("down.b")), {}, time_has_passed=True) == 2
+        assert batchable_step_count(steps, {}, time_has_passed=False) == 2
+        assert batchable_step_count(steps, {}, time_has_passed=True) == 1
+    assert batchable_step_count((step("down.a"), step("down.b")), {}, time_has_passed=True) == 2
 
 
 def test_the_next_look_at_a_host_travels_with_its_step() -> None:
     looks = {host: Query(host=host, call=Exec(argv=("test", "-e", "/x"))) for host in ("master-1", "master-2")}
     barrier, last = Probe(looks=tuple(looks.values())), step("down.b")
     phase = Phase(name=PhaseName.DOWN, title="", steps=(step("down.a"), last, step(host="master-2")), barrier=barrier)
-    assert look_after(last, phase) == looks["master-1"]
-    assert look_after(phase.steps[0], phase) is None
+    assert trailing_query(last, phase) == looks["master-1"]
+    assert trailing_query(phase.steps[0], phase) is None
     waits = last.model_copy(update={"done_if": Probe(looks=(LOOK,), wait_s=5)})
-    assert look_after(waits, phase) == LOOK
+    assert trailing_query(waits, phase) == LOOK
     together = phase.model_copy(update={"barrier": barrier.model_copy(update={"dwell_s": 2})})
-    assert look_after(last, together) is None
+    assert trailing_query(last, together) is None
     pushed = step("down.b", push=True)
-    assert look_after(pushed, phase.model_copy(update={"steps": (pushed,)})) is None
+    assert trailing_query(pushed, phase.model_copy(update={"steps": (pushed,)})) is None
 
 
 def test_kubelets_start_at_once_and_members_in_turn() -> None:
@@ -132,9 +141,9 @@ def test_kubelets_start_at_once_and_members_in_turn() -> None:
     lifts = [step("start.lift", host) for host in hosts]
     admits = [step("start.admit", host).model_copy(update={"in_turn": True}) for host in hosts]
     phase = Phase(name=PhaseName.START, title="", steps=(*lifts, *admits), order=Order.STAGGERED)
-    assert list(rounds(phase)) == [(lifts, 0.0), (admits, STAGGER_S)]
+    assert list(phase_rounds(phase)) == [(lifts, 0.0), (admits, STAGGER_S)]
     at_once = phase.model_copy(update={"order": Order.PARALLEL})
-    assert list(rounds(at_once)) == [((*lifts, *admits), 0.0)]
+    assert list(phase_rounds(at_once)) == [((*lifts, *admits), 0.0)]
 
 
 @pytest.mark.parametrize(("size", "sizes"), [(1, [1, 1, 1, 1, 1]), (2, [2, 2, 1]), (5, [5]), (9, [5])])
@@ -145,14 +154,14 @@ def test_batches(size: int, sizes: list[int]) -> None:
     assert list(batches([], size)) == []
 
 
-FAILED = StepEnd.failed(step(), ActionOutcome(ActionResult.FAILED, 3, "the copy differs\n"))
-LOST = StepEnd.failed(step(host="master-2"), ActionOutcome(ActionResult.LOST, detail="unreachable"))
-TAKEN = StepEnd.failed(step(), ActionOutcome(ActionResult.FAILED, 11, "held by run r0"))
-UNFIT = StepEnd.refused(step(), ProbeVerdict(Answer.NO, {"master-1": "restore.db is not there"}))
-LATE = StepEnd.refused(
-    step(), ProbeVerdict(Answer.NO, {"master-1": "no answer yet"}), ActionOutcome(ActionResult.DONE, 0)
+FAILED = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 3, "the copy differs\n"))
+LOST = StepResult.from_failed_action(step(host="master-2"), ActionOutcome(ActionResult.LOST, detail="unreachable"))
+TAKEN = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 11, "held by run r0"))
+UNFIT = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "restore.db is not there"}))
+LATE = StepResult.from_failed_probe(
+    step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "no answer yet"}), ActionOutcome(ActionResult.DONE, 0)
 )
-WRONG = StepEnd.refused(step(), ProbeVerdict(Answer.WRONG, {"master-1": "another hash"}))
+WRONG = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.WRONG, {"master-1": "another hash"}))
 
 
 @pytest.mark.parametrize(
@@ -174,9 +183,9 @@ WRONG = StepEnd.refused(step(), ProbeVerdict(Answer.WRONG, {"master-1": "another
     ],
 )
 def test_what_failures_amount_to(
-    phase: PhaseName, failures: tuple[StepEnd, ...], error: type[OrchestratorError], code: int
+    phase: PhaseName, failures: tuple[StepResult, ...], error: type[OrchestratorError], code: int
 ) -> None:
-    found = failure_of(phase, failures, "r1")
+    found = step_failure_error(phase, failures, "r1")
     assert (type(found), found.exit_code) == (error, code)
     assert found.message.startswith(one_per_line(phase, [f"{end.step.id}: {end.reason}" for end in failures]))
     assert ("`status` shows the other ways" in found.message) is (code == 20)
@@ -186,13 +195,13 @@ def test_what_failures_amount_to(
 @pytest.mark.parametrize(
     ("phase", "answer", "code"),
     [
-        (PhaseName.KEEP, Answer.NO, 10),
-        (PhaseName.START, Answer.UNKNOWN, 10),
-        (PhaseName.START, Answer.NO, 20),
-        (PhaseName.START, Answer.WRONG, 20),
+        (PhaseName.KEEP, ProbeAnswer.NO, 10),
+        (PhaseName.START, ProbeAnswer.UNKNOWN, 10),
+        (PhaseName.START, ProbeAnswer.NO, 20),
+        (PhaseName.START, ProbeAnswer.WRONG, 20),
     ],
 )
-def test_what_a_shut_barrier_amounts_to(phase: PhaseName, answer: Answer, code: int) -> None:
+def test_what_a_shut_barrier_amounts_to(phase: PhaseName, answer: ProbeAnswer, code: int) -> None:
     found = barrier_error(phase, ProbeVerdict(answer, {"master-2": "no quorum"}), "r1")
     assert (found.exit_code, found.next_step) == (code, suggest_command("resume", "r1"))
     assert found.message.startswith(f"{phase}: master-2: no quorum")
@@ -215,13 +224,13 @@ def test_a_run_goes_on_in_the_last_phase_that_has_begun(phase: Phase) -> None:
     begun = [record(1, ENDED, 0, name=step.name) for earlier in PLAN.phases[:index] for step in earlier.steps] + [
         record(1, RUNNING, name=PLAN.phases[index].steps[0].name)
     ]
-    assert open_phase(PLAN, begun) == index
-    assert open_phase(PLAN, begun[::-1]) == index
+    assert last_started_phase(PLAN, begun) == index
+    assert last_started_phase(PLAN, begun[::-1]) == index
 
 
 def test_a_run_without_markers_begins_at_the_beginning() -> None:
-    assert open_phase(PLAN, ()) == 0
-    assert open_phase(PLAN, (record(1, ENDED, 0, name="attempt.end"),)) == 0
+    assert last_started_phase(PLAN, ()) == 0
+    assert last_started_phase(PLAN, (record(1, ENDED, 0, name="attempt.end"),)) == 0
 
 
 def test_the_first_start_is_the_point_of_no_return() -> None:
@@ -236,15 +245,15 @@ def test_a_run_that_came_to_its_end_needs_nothing() -> None:
     for phase in PLAN.phases:
         for it in phase.steps:
             done.setdefault(it.host, []).append(record(1, ENDED, 0, name=it.name))
-    assert not outlook(PLAN, done, {}).is_open
+    assert not summarize_status(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
-    assert outlook(PLAN, done, {}).ways[0].command == suggest_command("resume", PLAN.run)
+    assert summarize_status(PLAN, done, {}).choices[0].command == suggest_command("resume", PLAN.run)
     assert phase_states(PLAN, done)[-1].reasons == {"master-2": "next is release.claim"}
 
 
 def test_a_run_that_was_taken_back_is_not_gone_on_with() -> None:
-    found = outlook(PLAN, {}, {}, "r2")
-    assert (found.is_open, found.sentence, found.ways[0].command) == (
+    found = summarize_status(PLAN, {}, {}, "r2")
+    assert (found.is_open, found.sentence, found.choices[0].command) == (
         False,
         "UNDONE by run r2",
         suggest_command("status", "r2"),
@@ -261,15 +270,15 @@ def _done_before(phase: PhaseName) -> dict[str, list[ActionRecord]]:
 
 def test_a_master_that_was_reinstalled_is_named() -> None:
     done = _done_before(PhaseName.START)
-    assert forgotten(PLAN, done) == {}
+    assert missing_markers(PLAN, done) == {}
     del done["master-2"]
-    assert list(forgotten(PLAN, done)) == ["master-2"]
+    assert list(missing_markers(PLAN, done)) == ["master-2"]
 
 
 def test_a_master_that_was_set_back_is_named() -> None:
     done = _done_before(PhaseName.START)
     done["master-3"] = [it for it in done["master-3"] if it.step != "keep.copy"]
-    found = forgotten(PLAN, done)
+    found = missing_markers(PLAN, done)
     assert list(found) == ["master-3"]
     assert found["master-3"].startswith("keep.copy was done, but its marker is missing")
 
@@ -277,4 +286,4 @@ def test_a_master_that_was_set_back_is_named() -> None:
 def test_what_the_open_phase_lacks_is_not_forgotten() -> None:
     done = _done_before(PhaseName.START)
     done["master-1"] = [it for it in done["master-1"] if it.step != "commit.schedule"]
-    assert forgotten(PLAN, done) == {}
+    assert missing_markers(PLAN, done) == {}

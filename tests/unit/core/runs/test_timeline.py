@@ -5,7 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.runs.timeline import Event, Outage, all_attempts, in_time, marker_events, outage, spans
+from orchestrator.core.runs.timeline import (
+    Event,
+    Outage,
+    find_outage,
+    marker_events,
+    merge_events,
+    sort_events,
+    step_spans,
+)
 from tests.support import builders
 
 PLAN = builders.plan()
@@ -35,29 +43,29 @@ TWO_ATTEMPTS = (
 
 
 def test_the_outage_of_a_resumed_run_begins_in_its_first_attempt() -> None:
-    assert outage(PLAN, TWO_ATTEMPTS) == Outage(BEGIN + 10, BEGIN + 120)
+    assert find_outage(PLAN, TWO_ATTEMPTS) == Outage(BEGIN + 10, BEGIN + 120)
 
 
 def test_the_outage_begins_in_an_attempt_of_another_laptop() -> None:
     markers = [event for event in TWO_ATTEMPTS if "step" in event]
-    assert outage(PLAN, all_attempts(TWO_ATTEMPTS[5:], markers)) == Outage(BEGIN + 10, BEGIN + 120)
+    assert find_outage(PLAN, merge_events(TWO_ATTEMPTS[5:], markers)) == Outage(BEGIN + 10, BEGIN + 120)
 
 
 def test_an_outage_that_goes_on() -> None:
-    found = outage(PLAN, TWO_ATTEMPTS[:6])
+    found = find_outage(PLAN, TWO_ATTEMPTS[:6])
     assert found == Outage(BEGIN + 10)
     assert found is not None
     assert found.seconds(BEGIN + 260) == 250
 
 
 def test_a_run_that_stopped_nothing_has_no_outage() -> None:
-    assert outage(PLAN, TWO_ATTEMPTS[:2]) is None
+    assert find_outage(PLAN, TWO_ATTEMPTS[:2]) is None
 
 
 def test_each_attempt_at_a_step_has_its_span() -> None:
     found = {
         (it.step, it.attempt): (it.began_s - BEGIN, it.ended_s and it.ended_s - BEGIN, it.ok)
-        for it in spans(TWO_ATTEMPTS)
+        for it in step_spans(TWO_ATTEMPTS)
     }
     assert found[("stop.unit.kublr", "1-a")] == (10, 12, False)
     assert found[("stop.unit.kublr", "2-b")] == (61, 62, True)
@@ -73,7 +81,7 @@ def test_hosts_tell_the_same_without_the_journal() -> None:
         "1795316410 stop.unit.kublr/1-a/started\n1795316412 stop.unit.kublr/1-a/exit\n"
         "1795316520 workers.restart/1-a/started\n$(reboot) x/1/started\n99999999999999 a/1/exit\n"
     )
-    events = in_time(marker_events("master-1", times, records, ahead_s=5))
+    events = sort_events(marker_events("master-1", times, records, ahead_s=5))
     assert [it["kind"] for it in events] == ["step-started", "step-ended", "step-started"]
-    assert outage(PLAN, events) == Outage(BEGIN + 15, BEGIN + 125)
-    assert [(it.host, it.ok) for it in spans(events)] == [("master-1", True), ("master-1", False)]
+    assert find_outage(PLAN, events) == Outage(BEGIN + 15, BEGIN + 125)
+    assert [(it.host, it.ok) for it in step_spans(events)] == [("master-1", True), ("master-1", False)]

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, first_chains, held_up, next_chains
+from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, find_slow_host, first_chains, next_chains
 
 HOSTS = ("a", "b", "c", "d", "e")
 ALL = frozenset(itertools.permutations(HOSTS, 2))
@@ -14,7 +14,7 @@ SIZE = 1000
 
 
 def planned(have: dict[str, int], **others: object) -> tuple[Chain, ...]:
-    return next_chains(TransferState(size_bytes=SIZE, have=have, **({"links": ALL} | others)))  # type: ignore[arg-type]
+    return next_chains(TransferState(size_bytes=SIZE, received_bytes=have, **({"links": ALL} | others)))  # type: ignore[arg-type]
 
 
 def test_laptop_sends_once_and_hosts_pass_on() -> None:
@@ -38,11 +38,11 @@ def test_master_with_whole_file_is_giver() -> None:
 
 def test_host_far_behind_waits_for_master() -> None:
     assert planned({"a": 900, "b": 890, "c": 100}) == (Chain(LAPTOP, ("a", "b"), 890),)
-    assert planned({"c": 100}, filling=frozenset("ab")) == ()
+    assert planned({"c": 100}, receiving=frozenset("ab")) == ()
 
 
 def test_host_unreachable_from_filling_masters_does_not_wait() -> None:
-    assert planned({"c": 100}, filling=frozenset("ab"), links=frozenset()) == (Chain(LAPTOP, ("c",), 100),)
+    assert planned({"c": 100}, receiving=frozenset("ab"), links=frozenset()) == (Chain(LAPTOP, ("c",), 100),)
 
 
 def test_slow_host_comes_last() -> None:
@@ -60,7 +60,7 @@ def test_all_hosts_are_filled_after_any_cut(links: frozenset[tuple[str, str]]) -
         chains = planned(have, whole=tuple(whole), links=links)
         busy = [host for chain in chains for host in chain.hosts]
         assert busy and len(set(busy)) == len(busy)
-        assert all(chain.giver == LAPTOP or chain.giver in whole for chain in chains)
+        assert all(chain.sender == LAPTOP or chain.sender in whole for chain in chains)
         assert all(pair in links for chain in chains for pair in chain.links)
         for chain in chains:
             have.pop(chain.hosts[0])
@@ -81,10 +81,10 @@ def test_first_chains_start_at_giver() -> None:
 )
 def test_held_up_names_slow_host(whole_for_s: dict[str, float], slow: str) -> None:
     """The last host delays nobody."""
-    assert held_up(Chain(LAPTOP, ("a", "b", "c"), 0), whole_for_s, dict.fromkeys("abc", 10.0)) == slow
+    assert find_slow_host(Chain(LAPTOP, ("a", "b", "c"), 0), whole_for_s, dict.fromkeys("abc", 10.0)) == slow
 
 
 def test_allowed_delay_grows_with_duration() -> None:
     chain = Chain(LAPTOP, ("a", "b", "c"), 0)
-    assert held_up(chain, {"a": 20.0}, {"a": 100.0}) == ""
-    assert held_up(chain, {"a": 26.0}, {"a": 100.0}) == "b"
+    assert find_slow_host(chain, {"a": 20.0}, {"a": 100.0}) == ""
+    assert find_slow_host(chain, {"a": 26.0}, {"a": 100.0}) == "b"

@@ -7,21 +7,21 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.transfer.relay import (
-    GIVES_WITH,
-    Packing,
+    SENDER_EXECUTABLES,
+    TransferCompression,
     TransferFacts,
-    copies_sent,
+    count_laptop_uploads,
+    describe_relay,
     is_public_key,
-    key_kind,
+    keyscan_type,
     parse_transfer_facts,
-    relay_note,
-    relay_of,
+    plan_relay,
 )
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + 43 * "k"
 PLACES = {name: ((f"10.0.0.{number}", 22),) for number, name in enumerate(("a", "b", "c"), 1)}
 KEYS = {name: f"ssh-ed25519 KEY-{name}" for name in PLACES}
-PROGRAMS = GIVES_WITH | {"zstd", "gzip"}
+PROGRAMS = SENDER_EXECUTABLES | {"zstd", "gzip"}
 
 
 def ways(**changes: dict[str, object]) -> dict[str, TransferFacts]:
@@ -48,14 +48,14 @@ def test_only_one_key_and_nothing_else_is_a_key(text: str) -> None:
 
 
 def test_all_masters_are_linked_and_laptop_sends_once() -> None:
-    relay = relay_of(ways(), PLACES, KEYS)
-    assert len(relay.links) == 6 and relay.refused == {} and relay.packing is Packing.ZSTD
+    relay = plan_relay(ways(), PLACES, KEYS)
+    assert len(relay.links) == 6 and relay.refused == {} and relay.packing is TransferCompression.ZSTD
     link = relay.link("a", "b")
     assert (link.address, link.port, link.login, link.host_key) == ("10.0.0.2", 22, "ops", KEYS["b"])
-    assert copies_sent(relay, list(PLACES)) == 1
-    assert relay_note(relay, list(PLACES)).endswith("this laptop -> a -> b -> c")
-    assert relay_note(relay, list(PLACES), "b").endswith("b -> a -> c")
-    assert copies_sent(relay, list(PLACES), "b") == 0
+    assert count_laptop_uploads(relay, list(PLACES)) == 1
+    assert describe_relay(relay, list(PLACES)).endswith("this laptop -> a -> b -> c")
+    assert describe_relay(relay, list(PLACES), "b").endswith("b -> a -> c")
+    assert count_laptop_uploads(relay, list(PLACES), "b") == 0
 
 
 @pytest.mark.parametrize(
@@ -70,31 +70,34 @@ def test_all_masters_are_linked_and_laptop_sends_once() -> None:
     ],
 )
 def test_reason_why_master_takes_nothing(changes: dict[str, dict[str, object]], why: str) -> None:
-    relay = relay_of(ways(**changes), PLACES, KEYS)
+    relay = plan_relay(ways(**changes), PLACES, KEYS)
     assert relay.refused["b"] == why
     assert all(link.taker != "b" for link in relay.links)
 
 
 def test_master_that_only_gives_is_fed_first() -> None:
-    relay = relay_of(ways(b={"closed": "no"}), PLACES, KEYS)
-    assert copies_sent(relay, list(PLACES)) == 1
-    assert relay_note(relay, list(PLACES)).endswith("this laptop -> b -> a -> c")
+    relay = plan_relay(ways(b={"closed": "no"}), PLACES, KEYS)
+    assert count_laptop_uploads(relay, list(PLACES)) == 1
+    assert describe_relay(relay, list(PLACES)).endswith("this laptop -> b -> a -> c")
 
 
 def test_without_ssh_client_no_links() -> None:
     without: dict[str, object] = {"programs": frozenset({"gzip"})}
-    relay = relay_of(ways(**dict.fromkeys(PLACES, without)), PLACES, KEYS)
-    assert relay.links == () and relay.packing is Packing.GZIP
-    assert copies_sent(relay, list(PLACES)) == 3
-    note = relay_note(relay, list(PLACES))
+    relay = plan_relay(ways(**dict.fromkeys(PLACES, without)), PLACES, KEYS)
+    assert relay.links == () and relay.packing is TransferCompression.GZIP
+    assert count_laptop_uploads(relay, list(PLACES)) == 3
+    note = describe_relay(relay, list(PLACES))
     assert note == (
         "directly from this laptop, compressed with gzip, to a, b, c (no other master has an OpenSSH client)"
     )
 
 
 def test_packing_is_available_on_all_masters() -> None:
-    assert relay_of(ways(c={"programs": GIVES_WITH | {"gzip"}}), PLACES, KEYS).packing is Packing.GZIP
-    assert relay_of(ways(c={"programs": GIVES_WITH}), PLACES, KEYS).packing is Packing.NONE
+    assert (
+        plan_relay(ways(c={"programs": SENDER_EXECUTABLES | {"gzip"}}), PLACES, KEYS).packing
+        is TransferCompression.GZIP
+    )
+    assert plan_relay(ways(c={"programs": SENDER_EXECUTABLES}), PLACES, KEYS).packing is TransferCompression.NONE
 
 
 def test_answer_of_master_is_parsed() -> None:
@@ -102,11 +105,11 @@ def test_answer_of_master_is_parsed() -> None:
         "has zstd\nhas ssh\nkeys ops /home/ops/.ssh/authorized_keys\nnoise\n"
         "sees b 10.0.0.2 2222 ssh-ed25519 AAAA\nsees c 10.0.0.3 22 ssh-rsa BBBB\n"
     )
-    assert found.programs == {"zstd", "ssh"} and found.closed == ""
-    assert (found.login, found.keys) == ("ops", "/home/ops/.ssh/authorized_keys")
-    assert found.sees == {("b", "10.0.0.2", 2222): "ssh-ed25519 AAAA", ("c", "10.0.0.3", 22): "ssh-rsa BBBB"}
-    assert parse_transfer_facts("closed its sshd takes no keys\n").closed == "its sshd takes no keys"
-    assert parse_transfer_facts("").closed
+    assert found.executables == {"zstd", "ssh"} and found.login_problem == ""
+    assert (found.login, found.authorized_keys) == ("ops", "/home/ops/.ssh/authorized_keys")
+    assert found.peer_host_keys == {("b", "10.0.0.2", 2222): "ssh-ed25519 AAAA", ("c", "10.0.0.3", 22): "ssh-rsa BBBB"}
+    assert parse_transfer_facts("closed its sshd takes no keys\n").login_problem == "its sshd takes no keys"
+    assert parse_transfer_facts("").login_problem
 
 
 @pytest.mark.parametrize(
@@ -114,4 +117,4 @@ def test_answer_of_master_is_parsed() -> None:
     [("ssh-ed25519 A", "ed25519"), ("ecdsa-sha2-nistp256 A", "ecdsa"), ("ssh-rsa A", "rsa")],
 )
 def test_key_kind_as_ssh_keyscan_names_it(key: str, kind: str) -> None:
-    assert key_kind(key) == kind
+    assert keyscan_type(key) == kind

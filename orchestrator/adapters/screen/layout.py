@@ -1,0 +1,119 @@
+"""Layout helpers for console output: headings, labelled values, columns and unwrapped lines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import zip_longest
+from textwrap import wrap
+from typing import TYPE_CHECKING
+
+from rich.console import Console
+from rich.text import Text
+
+from orchestrator.core.text import printable, strip_controls
+
+if TYPE_CHECKING:
+    from orchestrator.core.report.plan import Lines
+
+MAX_COLUMN_WIDTH = 24
+"""The maximum width of every column except the last, on a terminal, in characters."""
+MIN_TEXT_WIDTH = 20
+"""The minimum width of the last column, on a terminal, in characters."""
+MAX_TERMINAL_WIDTH = 1_000
+"""A console that is wider than this is taken to be a file or a pipe, where text is not wrapped."""
+
+
+def print_text(console: Console, text: str, label: str = "", label_style: str = "", style: str = "") -> None:
+    """Print a label followed by a text. On a terminal, the text wraps between words and is indented past the label."""
+    is_terminal = console.width <= MAX_TERMINAL_WIDTH
+    fragments = _wrap_lines(text, max(MIN_TEXT_WIDTH, console.width - len(label))) if is_terminal else [text]
+    for number, fragment in enumerate(fragments or [""]):
+        prefix = " " * len(label) if number else label
+        console.print(Text.assemble((prefix, label_style), (fragment, style)), soft_wrap=True)
+
+
+def print_pairs(console: Console, lines: Lines) -> None:
+    """Print aligned labels and values, without indentation. A command is never wrapped, so that it can be copied."""
+    width = max(len(label) for label, _ in lines)
+    for label, value in lines:
+        prefix, text = label.ljust(width + 2), printable(value)
+        if label == "next" or value.startswith("orchestrator "):
+            console.print(Text.assemble((prefix, "dim"), text), soft_wrap=True)
+        else:
+            print_text(console, text, prefix, "dim")
+
+
+def print_lines(console: Console, lines: Iterable[str]) -> None:
+    """Print each line without wrapping it."""
+    for line in lines:
+        console.print(Text(printable(line)), soft_wrap=True)
+
+
+def print_preformatted(console: Console, lines: Iterable[str]) -> None:
+    """Print lines whose whitespace is significant, such as a diff, without wrapping or reformatting them."""
+    # Write to the file directly, because rich would take a minute for a large diff.
+    console.file.writelines(f"{strip_controls(line)}\n" for line in lines)
+    console.file.flush()
+
+
+def print_next_command(console: Console, command: str) -> None:
+    """Print the command that the operator should run next, on one line."""
+    console.print(Text.assemble(("next: ", "bold"), printable(command)), soft_wrap=True)
+
+
+def print_rows(console: Console, rows: Iterable[Sequence[str]]) -> None:
+    """Print a table whose first row is a dim header. Nothing is wrapped, so that any value can be copied."""
+    table = [[printable(value) for value in row] for row in rows]
+    widths = [max(len(row[column]) for row in table) for column in range(len(table[0]))]
+    for number, row in enumerate(table):
+        line = "  ".join(value.ljust(width) for value, width in zip(row, widths, strict=True)).rstrip()
+        console.print(Text(f"  {line}", style="" if number else "dim"), soft_wrap=True)
+
+
+def print_heading(console: Console, text: str) -> None:
+    """Print a blank line and a bold heading."""
+    console.print()
+    console.print(Text(text, style="bold"))
+
+
+def print_labelled(console: Console, lines: Lines, indent: int = 2) -> None:
+    """Print dim labels and their values as two columns."""
+    print_columns(console, [(Text(label, style="dim"), value) for label, value in lines], indent=indent)
+
+
+def print_columns(
+    console: Console, rows: Iterable[Sequence[str | Text]], min_widths: Sequence[int] = (), indent: int = 2
+) -> None:
+    """Print rows as columns that are two spaces apart. ``min_widths`` has the minimum widths of the first columns.
+
+    On a terminal, long texts wrap between words. A word that is too long for its column, such as a path, is not split.
+    The terminal wraps it instead, so that it can still be copied.
+    """
+    table = [[cell if isinstance(cell, Text) else Text(cell) for cell in row] for row in rows]
+    if not table:
+        return
+    is_terminal = console.width <= MAX_TERMINAL_WIDTH
+    widths = [max(len(row[column]) for row in table) for column in range(len(table[0]) - 1)]
+    widths = [min(width, MAX_COLUMN_WIDTH) if is_terminal else width for width in widths]
+    widths = [max(pair) for pair in zip_longest(widths, min_widths, fillvalue=0)]
+    widths.append(max(MIN_TEXT_WIDTH, console.width - indent - sum(widths) - 2 * len(widths)))
+    for row in table:
+        cells = [_wrap_lines(cell.plain, width) for cell, width in zip(row, widths, strict=True)]
+        for fragments in zip_longest(*cells, fillvalue=""):
+            line = Text(" " * indent)
+            for cell, fragment, width in zip(row, fragments, [*widths[:-1], 0], strict=True):
+                line.append(
+                    fragment.rjust(width) if cell.justify == "right" else fragment.ljust(width), style=cell.style
+                )
+                line.append("  ")
+            line.rstrip()
+            console.print(line, soft_wrap=True)
+
+
+def _wrap_lines(text: str, width: int) -> list[str]:
+    """Wrap a text into lines of at most ``width`` characters. A longer word is not split."""
+    return [
+        wrapped_line
+        for line in text.splitlines()
+        for wrapped_line in wrap(line, width, break_long_words=False, break_on_hyphens=False, replace_whitespace=False)
+    ]

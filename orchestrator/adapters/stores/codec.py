@@ -1,0 +1,224 @@
+"""Compress and encrypt backups, and extract snapshots from compressed, encrypted or archived files."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import hashlib
+import lzma
+import os
+import shutil
+import tarfile
+import zipfile
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any, cast
+
+from orchestrator.adapters.stores import age
+from orchestrator.adapters.stores.file_type import (
+    BZIP2,
+    GZIP,
+    HEAD_BYTES,
+    TAR,
+    TAR_MAGIC_OFFSET,
+    XZ,
+    ZIP,
+    ZSTANDARD,
+    ZSTANDARD_SKIPPABLE,
+)
+from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
+from orchestrator.adapters.zstandard import zstd
+from orchestrator.core.backups.catalog import EncodedFile, FileFingerprint
+from orchestrator.errors import UsageError
+from orchestrator.etcd.bbolt import read_metas
+
+_DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
+    GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),
+    **dict.fromkeys((ZSTANDARD, *ZSTANDARD_SKIPPABLE), zstd.ZstdFile),
+    BZIP2: bz2.BZ2File,
+    XZ: lzma.LZMAFile,
+}
+_CHUNK_BYTES = 1 << 20
+_MAX_UNPACKED_BYTES = 64 << 30
+"""The size limit for an unpacked snapshot. etcd advises against databases above 8 GiB."""
+_MAX_NESTING = 8
+"""The limit for nested archives and compression layers, because a crafted archive can contain itself."""
+_MAX_READ_BYTES = 16 << 20
+COMPRESSORS: dict[str, tuple[str, Callable[[IO[bytes]], Any]]] = {
+    "zstd": (".zst", lambda file: zstd.ZstdFile(file, "w", options={zstd.CompressionParameter.checksum_flag: 1})),
+    "gzip": (".gz", lambda file: gzip.GzipFile(fileobj=file, mode="wb", filename="", compresslevel=6)),
+}
+"""For each supported compression: the file name suffix, and a function that wraps an output file."""
+_UNPACK_ERRORS = (
+    *(EOFError, OSError, zlib.error, lzma.LZMAError, zstd.ZstdError, tarfile.TarError, zipfile.BadZipFile),
+    *(RuntimeError, ValueError, OverflowError),  # from zipfile (password, unsupported feature) and from tarfile
+)
+
+
+@dataclass(frozen=True, slots=True)
+class CodecOptions:
+    """How to compress and encrypt a backup before it is stored.
+
+    Attributes:
+        compression: A key of ``COMPRESSORS``, or empty for no compression.
+        recipients: The result of ``age.read_recipients``, or empty for no encryption.
+    """
+
+    compression: str = ""
+    recipients: tuple[Any, ...] = ()
+
+
+def make_codec_options(compression: str, recipients: Iterable[str]) -> CodecOptions:
+    """Validate the operator's choice of compression and load the age recipients. Raises UsageError."""
+    if compression and compression not in COMPRESSORS:
+        raise UsageError(f"unknown compression {compression!r} (expected {' or '.join(COMPRESSORS)})")
+    return CodecOptions(compression, age.read_recipients(recipients))
+
+
+def compress_and_encrypt(part: Path, options: CodecOptions) -> EncodedFile:
+    """Compress and then encrypt a file in place. The options determine which of the two steps apply.
+
+    Return the size, sha256 and file name suffix of the result. Raises UsageError.
+    """
+    temporary, suffix = part.with_name(f"{part.name}.packing"), ""
+    try:
+        if options.compression:
+            suffix, opener = COMPRESSORS[options.compression]
+            with part.open("rb") as source, create_private_file(temporary) as file, opener(file) as compressor:
+                shutil.copyfileobj(source, compressor, _CHUNK_BYTES)
+            temporary.replace(part)
+        if options.recipients:
+            create_private_file(temporary).close()
+            age.encrypt(part, temporary, options.recipients)
+            temporary.replace(part)
+            suffix += ".age"
+        with part.open("rb") as file:
+            os.fsync(file.fileno())
+            sha256 = hashlib.file_digest(file, "sha256").hexdigest()
+            return EncodedFile(size_bytes=file.tell(), sha256=sha256, ending=suffix)
+    except OSError as error:
+        raise cannot_write_error(part, error) from error
+    finally:
+        temporary.unlink(missing_ok=True)
+
+
+def write_encrypted(content: bytes, target: Path, recipients: Sequence[Any]) -> FileFingerprint:
+    """Encrypt bytes into a new file that only its owner can read, and return its size and sha256.
+
+    Raises UsageError.
+    """
+    try:
+        create_private_file(target).close()
+        age.encrypt_bytes(content, target, recipients)
+        with target.open("rb") as file:
+            os.fsync(file.fileno())
+            sha256 = hashlib.file_digest(file, "sha256").hexdigest()
+            return FileFingerprint(size_bytes=file.tell(), sha256=sha256)
+    except OSError as error:
+        raise cannot_write_error(target, error) from error
+
+
+def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
+    """Decrypt ``source`` into the private file ``target``, with a secret key from the file ``identity``.
+
+    ``name`` identifies the source in error messages. Raises UsageError.
+    """
+    try:
+        create_private_file(target).close()
+        age.decrypt(source, target, identity, name)
+    except OSError as error:
+        raise _to_usage_error(error, target, f"{name} is damaged, and cannot be decrypted") from error
+
+
+def unpack(source: Path, target: Path, name: str) -> None:
+    """Extract the snapshot in ``source`` to ``target``. The source must contain exactly one snapshot.
+
+    ``name`` identifies the source in error messages. Raises UsageError.
+    """
+    try:
+        with source.open("rb") as file:
+            snapshot_count = 0
+            for member_name, snapshot in _find_snapshots(file):
+                snapshot_count += 1
+                if snapshot_count > 1:
+                    raise UsageError(
+                        f"{name} contains several snapshots, among them {member_name}: unpack the right one"
+                    )
+                _write_snapshot(snapshot, target, name)
+            if not snapshot_count:
+                raise UsageError(f"{name} contains no etcd snapshot")
+    except _UNPACK_ERRORS as error:
+        raise _to_usage_error(error, target, f"{name} cannot be unpacked") from error
+
+
+def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:
+    """Convert an error to a UsageError that blames the target's disk for a system error, and otherwise the source."""
+    if isinstance(error, OSError) and error.errno:
+        return cannot_write_error(target, error)
+    return UsageError(f"{context}: {error}")
+
+
+class _BoundedReader:
+    """A file wrapper that limits the size of each read.
+
+    tarfile and zipfile read as many bytes into memory as an archive's headers specify.
+    """
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self.seek, self.tell, self.seekable = file.seek, file.tell, file.seekable
+
+    def read(self, size: int = -1) -> bytes:
+        data = self._file.read(size if 0 <= size <= _MAX_READ_BYTES else _MAX_READ_BYTES + 1)
+        if len(data) > _MAX_READ_BYTES:
+            raise tarfile.ReadError("a file name or the file list is too long")
+        return data
+
+
+def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
+    """Yield the name and stream of every snapshot in a file, looking inside nested archives and compression.
+
+    The name is the snapshot's path in the outermost archive, or empty if there is no archive.
+    """
+    if depth > _MAX_NESTING:
+        raise tarfile.ReadError(f"it has more than {_MAX_NESTING} nested layers")
+    head = file.read(HEAD_BYTES)
+    file.seek(0)
+    for magic, decompressor in _DECOMPRESSORS.items():
+        if head.startswith(magic):
+            with decompressor(file) as decompressed:
+                yield from _find_snapshots(decompressed, depth + 1)
+            return
+    if head.startswith(ZIP):
+        with zipfile.ZipFile(cast(IO[bytes], _BoundedReader(file))) as archive:
+            for entry in archive.infolist():
+                with archive.open(entry) as member:
+                    yield from _find_in_member(entry.filename, member, depth)
+    elif head[TAR_MAGIC_OFFSET:].startswith(TAR):
+        with tarfile.open(fileobj=cast(IO[bytes], _BoundedReader(file)), mode="r:") as tar:
+            for tar_entry in tar:
+                if tar_entry.isfile() and (content := tar.extractfile(tar_entry)):
+                    yield from _find_in_member(tar_entry.name, content, depth)
+    elif any(read_metas(memoryview(head))):
+        yield "", file
+
+
+def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:
+    if ".." in name.replace("\\", "/").split("/"):
+        raise tarfile.ReadError(f"the path {name!r} points outside the archive")
+    for _, snapshot in _find_snapshots(member, depth + 1):
+        yield name, snapshot
+
+
+def _write_snapshot(snapshot: IO[bytes], target: Path, name: str) -> None:
+    remaining_bytes = _MAX_UNPACKED_BYTES
+    with target.open("wb") as file:
+        while chunk := snapshot.read(min(remaining_bytes + 1, _CHUNK_BYTES)):
+            remaining_bytes -= len(chunk)
+            if remaining_bytes < 0:
+                raise UsageError(
+                    f"{name} unpacks to more than {_MAX_UNPACKED_BYTES >> 30} GiB: a snapshot is never that large"
+                )
+            file.write(chunk)

@@ -1,0 +1,68 @@
+"""Checks that use a backup's metadata file to detect whether the cluster has changed since the backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.backups.catalog import BackupMetadata, ScheduledBackupMetadata, read_backup_metadata
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.text import printable
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.formats import FormatError
+
+
+def check_metadata(
+    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
+) -> Iterator[Finding]:
+    """Compare the cluster with the metadata file next to the snapshot, or warn that the file cannot be used."""
+    try:
+        metadata = read_backup_metadata(text)
+    except FormatError as error:
+        what = f"metadata file next to the snapshot ignored: it is {printable(str(error))}"
+        yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
+    else:
+        yield from check_changes_since_backup(metadata, snapshot, inventory, facts_by_host)
+
+
+def check_changes_since_backup(
+    metadata: BackupMetadata | ScheduledBackupMetadata,
+    snapshot: SnapshotFacts,
+    inventory: Inventory,
+    facts_by_host: Mapping[str, HostFacts],
+) -> Iterator[Finding]:
+    """Report how the cluster differs from the backup's metadata.
+
+    Metadata that describes another snapshot is ignored, because a copy may have been renamed. Shared files are compared
+    by checksum, not by path, because a file that was only moved has not changed. A master is skipped if the files of
+    its API server could not be read.
+    """
+    if (metadata.snapshot.size_bytes, metadata.snapshot.sha256) != (snapshot.size_bytes, snapshot.sha256):
+        what = "metadata file next to the snapshot ignored: it describes another file"
+        yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
+        return
+    if metadata.cluster != inventory.cluster:
+        yield block(
+            "other-cluster",
+            "",
+            f"the metadata file next to the snapshot names the cluster {metadata.cluster}; this cluster is "
+            f"{inventory.cluster}",
+            "take a snapshot of this cluster; if it was renamed, or you want to replace it: --override other-cluster",
+            can_override=True,
+        )
+    if not metadata.has_quorum:
+        what = f"the backup was taken from {metadata.host} without a quorum: it may lack writes that other members had"
+        yield warn("no-quorum", "", what, "if another master still has its data, compare `backup --all-masters`")
+    for host in inventory.hosts_to_stop:
+        checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}
+        changed = [path for path, sha256 in metadata.shared_files.items() if sha256 not in checksums.values()]
+        if checksums and changed:
+            yield warn(
+                "changed-since",
+                host.name,
+                f"files differ from when the backup was taken ({metadata.taken_at_utc}, on {metadata.host}): "
+                f"{', '.join(sorted(changed))}",
+                "after the restore, tokens or data made with the old files may be refused: make sure that "
+                "its API server still has the old keys",
+            )

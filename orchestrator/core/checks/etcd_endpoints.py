@@ -1,0 +1,76 @@
+"""Check that the API servers use this cluster's etcd members, and that no other cluster shares them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.network import is_address, url_host, url_ports
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, block, warn
+
+
+def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """Report API servers that store objects in another etcd, or that share this etcd with another cluster."""
+    servers = {host.name: facts_by_host[host.name] for host in inventory.hosts_to_stop if host.name in facts_by_host}
+    servers = {name: facts for name, facts in servers.items() if facts.api.is_installed}
+    prefixes = {facts.api.etcd_prefix: name for name, facts in sorted(servers.items(), reverse=True)}
+    if len(prefixes) > 1:
+        users = ", ".join(f"{name} {prefix}" for prefix, name in sorted(prefixes.items()))
+        yield block(
+            "etcd-prefix",
+            "",
+            f"the API servers use different --etcd-prefix values, so two clusters share this etcd: {users}",
+            "name only the API servers of one cluster; a restore changes the data of both",
+        )
+    master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
+    ports = {
+        port for facts in facts_by_host.values() if facts.member.config for port in facts.member.config.client_ports
+    }
+    for name, facts in servers.items():
+        if foreign_urls := [
+            url for url in facts.api.etcd_servers if _points_outside_cluster(url, facts, master_endpoints)
+        ]:
+            yield block(
+                "etcd-servers",
+                name,
+                f"its API server uses {', '.join(foreign_urls)}, which is not a master of the inventory",
+                "name every etcd host under `masters`; if it is their load balancer: --override etcd-servers",
+                can_override=True,
+            )
+        elif _uses_other_ports(facts, ports):
+            what = f"its API server uses {', '.join(facts.api.etcd_servers)}, but the members serve other ports"
+            remedy = "find the etcd that it uses; if that is a proxy for these members: --override etcd-servers"
+            yield block("etcd-servers", name, what, remedy, can_override=True)
+    if overrides := sorted({text for facts in servers.values() for text in facts.api.etcd_overrides}):
+        yield warn(
+            "etcd-overrides",
+            "",
+            f"the API servers keep some objects in another etcd, which is not in the snapshot: {', '.join(overrides)}",
+            "that etcd keeps its present data; for events, no more is needed",
+        )
+
+
+def _uses_other_ports(facts: HostFacts, member_ports: set[int]) -> bool:
+    used = url_ports(",".join(facts.api.etcd_servers))
+    return bool(used and member_ports) and used.isdisjoint(member_ports)
+
+
+def _master_names_and_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> frozenset[str]:
+    """Return every name and address of the masters, including the masters that are left out."""
+    endpoints = {"localhost", "127.0.0.1", "::1"}
+    for host in (*inventory.masters, *inventory.left_out):
+        endpoints |= {host.address, host.name, host.node}
+        if facts := facts_by_host.get(host.name):
+            endpoints |= {facts.machine.hostname, *facts.machine.own_addresses}
+            if etcd := facts.member.config:
+                urls = (etcd.client_url, etcd.peer_url, *etcd.initial_cluster.values())
+                endpoints |= {*etcd.aliases, *(url_host(url) for url in urls)}
+    return frozenset(endpoints)
+
+
+def _points_outside_cluster(url: str, facts: HostFacts, master_endpoints: frozenset[str]) -> bool:
+    """Return whether an etcd URL certainly points to no master. A name that does not resolve proves nothing."""
+    name = url_host(url)
+    addresses = (name,) if is_address(name) else facts.machine.resolves.get(name, ())
+    return name not in master_endpoints and bool(addresses) and not master_endpoints & set(addresses)

@@ -1,0 +1,174 @@
+"""Checks for `join`: whether the other members can accept a new member, and whether this one needs replacing."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.checks.health import check_split_cluster
+from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.text import format_size, pluralize, printable
+
+_RESTORE_REMEDY = "restore a snapshot on all masters"
+_BACKUP_AND_RESTORE_REMEDY = "take a backup, and restore it on all masters: the new ones need only empty disks"
+ETCD_BINARY_BYTES = 64 << 20
+"""Disk space to reserve for the etcd binary, which has 24 MB in version 3.5.1."""
+
+
+def healthy_peers(facts_by_host: Mapping[str, HostFacts], host: str) -> tuple[str, ...]:
+    """Return the names of the masters other than ``host`` that have a quorum and can therefore add its member."""
+    return tuple(name for name, facts in facts_by_host.items() if name != host and facts.member.has_quorum)
+
+
+def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool) -> tuple[Finding, ...]:
+    """Check whether the member on ``host`` can be replaced.
+
+    Block if the other healthy members are not a quorum of the cluster, or if this member is itself healthy.
+    """
+    others = [live for name in healthy_peers(facts_by_host, host) if (live := facts_by_host[name].member.live)]
+    if len({live.cluster_id for live in others}) > 1:
+        return (block("quorum-missing", "", "the other masters belong to different clusters", _RESTORE_REMEDY),)
+    if not others:
+        return (block("quorum-missing", "", "no other member responds with a quorum", _RESTORE_REMEDY),)
+    if split := next(check_split_cluster({name: facts for name, facts in facts_by_host.items() if name != host}), None):
+        return (block("quorum-missing", "", split.what, _RESTORE_REMEDY),)
+    if not any(live.revision for live in others):  # the new member must catch up to this revision
+        return (block("quorum-missing", "", "no other member reported its revision in time", "try again"),)
+    if conflicting := _conflicting_member(facts_by_host, host, others[0]):
+        what = f"it has the name or the peer URL of {printable(conflicting)}, which the join would remove"
+        return (block("members", host, what, "give it its own name and peer URL in its manifest or unit"),)
+    voters = _voters_without(facts_by_host[host], others[0])
+    if 2 * len(others) <= voters:
+        what = f"{len(others)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
+        return (block("quorum-missing", "", what, _RESTORE_REMEDY),)
+    obstacles = tuple(_check_other_members(facts_by_host, host, aided=aided))
+    own = facts_by_host[host].member
+    if own.live and own.has_quorum and own.live.cluster_id == others[0].cluster_id:
+        what = f"its member is healthy: it responds at revision {own.revision} and has a quorum"
+        return (block("member-healthy", host, what, "name the failed member", can_override=True), *obstacles)
+    return (*_check_admission(host, facts_by_host[host], others[0], aided=aided), *obstacles)
+
+
+def _conflicting_member(facts_by_host: Mapping[str, HostFacts], host: str, live: LiveMember) -> str:
+    """Return another member that shares this master's name or peer URL, or an empty string.
+
+    A matching member counts as another one if it is healthy, or if more than one member matches.
+    """
+    own = _member_identifiers(facts_by_host[host])
+    healthy = {name for peer in healthy_peers(facts_by_host, host) for name in _member_identifiers(facts_by_host[peer])}
+    matches = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
+    matches.sort(key=lambda names: names[0] in own)  # sort the failed member last, so that the error names the other
+    return next((names[0] for names in matches if len(matches) > 1 or healthy.intersection(names)), "")
+
+
+def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool) -> Iterator[Finding]:
+    """Block for each listed member that would make etcd refuse to re-add the failed member after removing it.
+
+    etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember),
+    and it allows only one learner. Without a vendor's agent, a member joins as a learner.
+    """
+    healthy = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
+    live, own = healthy[0].member.live, _member_identifiers(facts_by_host[host])
+    assert live is not None
+    if not aided and any(key in own and not has_started(key, urls) for key, urls in live.members.items()):
+        return  # the member has already been added
+    accounted_for = own.union(*map(_member_identifiers, healthy))
+    for key, urls in live.members.items():
+        if not accounted_for.isdisjoint((key, *urls)) or (aided and key in live.learners):
+            continue
+        problem = "is a learner, and etcd allows only one" if key in live.learners else "is not known to be healthy"
+        what = f"the member {printable(key)} {problem}: etcd would not add the member of {host}"
+        fallback = _BACKUP_AND_RESTORE_REMEDY
+        if not aided:
+            command = _remove_command(healthy[0], key)
+            fallback = f"remove it, and let it join afterwards; on {healthy[0].host}: {command}"
+        remedy = f"if it runs, and only its host is unreachable: --override join-refused; else repair it, or {fallback}"
+        yield block("join-refused", "", what, remedy, can_override=True)
+
+
+def _remove_command(facts: HostFacts, key: str) -> str:
+    """Return the etcdctl command, to be run on this master, that removes the member ``key``."""
+    etcd, live = facts.member.config, facts.member.live
+    assert etcd is not None and live is not None
+    tls_options = ("--cacert", etcd.client_tls.ca, "--cert", etcd.peer_tls.cert, "--key", etcd.peer_tls.key)
+    options = ("--endpoints", etcd.client_url, *(tls_options if etcd.client_tls.ca else ()))
+    return f"ETCDCTL_API=3 etcdctl {shlex.join((*options, 'member', 'remove', live.ids.get(key, 'ID')))}"
+
+
+def _member_identifiers(facts: HostFacts) -> set[str]:
+    """Return the name and the peer URL of a master's member. The cluster lists a member under one of the two."""
+    return {facts.member.config.member, facts.member.config.peer_url} if facts.member.config else set()
+
+
+def _check_admission(host: str, facts: HostFacts, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
+    """Block if the cluster would reject the new member."""
+    if other.requires_user and not aided:
+        what = "etcd's authentication is enabled: only its user root may remove and add members"
+        yield block(
+            "etcd-auth", "", what, "switch it off until the member has joined: etcdctl --user root auth disable"
+        )
+    if aided and _initial_cluster_differs(facts, other):
+        what = "the cluster does not have the members that the manifests list: the agent's member may fail to join it"
+        yield block("agent-joins", host, what, _BACKUP_AND_RESTORE_REMEDY)
+
+
+def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:
+    """Return whether the initial cluster in the member's manifest differs from the running cluster.
+
+    etcd refuses to start such a member (etcd 3.5, server/etcdserver/api/membership/cluster.go,
+    ValidateClusterAndAssignIDs), and by that time the member has already been added as a voter.
+    """
+    etcd = facts.member.config
+    listed = set(etcd.initial_cluster.values()) if etcd else set()
+    own_urls = etcd.peer_urls.split(",") if etcd else [""]
+    return {url for urls in live.members.values() for url in urls}.union(own_urls) != listed
+
+
+def _voters_without(facts: HostFacts, live: LiveMember) -> int:
+    """Count the voting members other than the joining one, which is removed first if the cluster lists it."""
+    own = _member_identifiers(facts)
+    return sum(name not in live.learners and own.isdisjoint((name, *urls)) for name, urls in live.members.items())
+
+
+def check_join_disk_space(host: Host, facts_by_host: Mapping[str, HostFacts], *, aided: bool) -> Iterator[Finding]:
+    """Block if the joining master lacks disk space for a copy of the database and for the WAL.
+
+    The largest member's database counts, because any member may be the leader that sends its copy. Without enough
+    space, the join would fail after the member has been stopped and removed from the cluster. Old data that is moved
+    aside still takes up space, whereas data that a vendor's agent deletes does not. An etcd binary that is copied out
+    of an image needs space in the run's directory.
+    """
+    facts = facts_by_host[host.name]
+    etcd, data_disk = facts.member.config, facts.volume.data_disk
+    if etcd is None or data_disk is None:
+        return
+    others = (other for name, other in facts_by_host.items() if name != host.name and other.member.has_quorum)
+    copied = max((other.volume.database_bytes or other.volume.data_bytes for other in others), default=0)
+    requirements = [
+        (data_disk, etcd.data, copied, "a copy of the others' database"),
+        (facts.volume.wal_disk or data_disk, etcd.wal_dir or etcd.data, WAL_BYTES, "its WAL"),
+    ]
+    if facts.machine.state_disk and not aided and not etcd.program:
+        requirements.append(
+            (facts.machine.state_disk, host.paths.state, ETCD_BINARY_BYTES, "the etcd binary from its image")
+        )
+    freed_bytes = facts.volume.database_bytes if aided else 0
+    for disk, path, needed in sum_by_filesystem(requirement[:3] for requirement in requirements):
+        free = disk.free_bytes + (freed_bytes if disk.device == data_disk.device else 0)
+        if free < needed:
+            parts = [
+                f"{purpose} ({format_size(size_bytes)})"
+                for other, _, size_bytes, purpose in requirements
+                if other.device == disk.device
+            ]
+            note = "" if aided else "; its old data is set aside, not deleted"
+            yield block(
+                "disk",
+                host.name,
+                f"the disk under {path} has {format_size(free)} free; "
+                f"{format_size(needed)} are needed for {', '.join(parts)}{note}",
+                "free some space there",
+            )

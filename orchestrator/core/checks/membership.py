@@ -1,0 +1,115 @@
+"""Check that the masters in the inventory are exactly the members of the etcd cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
+from orchestrator.core.hosts.network import is_address, url_host
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.text import pluralize
+
+_MEMBERS_REMEDY = "name every master once in the inventory, and make the manifests agree"
+
+
+def check_membership(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """Block unless the masters of the inventory and the members of the cluster are the same set.
+
+    The inventory and the running cluster are authoritative. Some manifests list the members as they were when their own
+    member joined, so they may name members that have left and omit members that joined later.
+    """
+    configs = {name: facts.member.config for name, facts in facts_by_host.items() if facts.member.config}
+    if len(configs) != len(inventory.masters):
+        return  # an unreadable configuration has its own finding
+    names = [etcd.member for etcd in configs.values()]
+    lost_count = len(inventory.left_out)
+    for host, etcd in configs.items():
+        yield from _check_initial_cluster(host, etcd, names, lost_count)
+    urls: dict[str, set[str]] = {}
+    for name, url in (pair for etcd in configs.values() for pair in etcd.membership.items()):
+        urls.setdefault(name, set()).add(url)
+    complete_lists = {tuple(sorted(etcd.initial_cluster.items())) for etcd in configs.values() if etcd.lists_all}
+    if len(complete_lists) > 1 or any(len(member_urls) > 1 for member_urls in urls.values()):
+        yield block("members", "", "the manifests of the masters list different peer URLs", _MEMBERS_REMEDY)
+    if len({etcd.token for etcd in configs.values() if etcd.lists_all}) > 1:  # a member that joins later needs no token
+        yield block("members", "", "the manifests of the masters have different cluster tokens", _MEMBERS_REMEDY)
+    live_members = [facts.member.live for facts in facts_by_host.values() if facts.member.live]
+    for host, etcd in configs.items():
+        yield from _check_advertised_url(
+            facts_by_host[host], etcd, live_members, has_peers=len(configs) + lost_count > 1
+        )
+    for host, facts in facts_by_host.items():
+        if facts.member.live:
+            yield from _check_unknown_members(host, facts.member.live, configs.values(), inventory)
+
+
+def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lost_count: int) -> Iterator[Finding]:
+    """Compare the initial cluster in one master's manifest with the member names of all masters."""
+    others, absent = set(etcd.initial_cluster) - set(names), set(names) - set(etcd.initial_cluster)
+    if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != lost_count)):
+        listed = ", ".join(sorted(etcd.initial_cluster))
+        what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
+        yield block("members", host, what + (f", and {lost_count} left out" if lost_count else ""), _MEMBERS_REMEDY)
+    elif etcd.initial_cluster.get(etcd.member) != etcd.peer_urls:
+        what = f"its peer URL is {etcd.peer_urls}, but its manifest lists another one"
+        if etcd.lists_all:
+            yield block("members", host, what, _MEMBERS_REMEDY)
+        else:  # etcd ignores the list once it has data
+            yield warn("old-members", host, what, "if it got a new address or name long ago, ignore this")
+    elif not etcd.lists_all and len(others) > lost_count:
+        what = f"its manifest lists {', '.join(sorted(others))}, which no master of the inventory runs"
+        yield warn(
+            "old-members", host, what, "if it left the cluster long ago, ignore this; else add it to the inventory"
+        )
+
+
+def _check_advertised_url(
+    facts: HostFacts, etcd: EtcdConfig, live_members: Sequence[LiveMember], *, has_peers: bool
+) -> Iterator[Finding]:
+    """Block if a member advertises etcd's default peer URL, or an address that its host does not have.
+
+    etcd ignores this setting once it has data, but a restore makes it the member's peer URL. The address of a NAT
+    gateway is accepted if the peers list it too.
+    """
+    address, own = url_host(etcd.peer_url), facts.machine.own_addresses
+    listed = {url for live in live_members for url in live.members.get(etcd.member, ())}
+    listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
+    remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
+    if address == "localhost" and has_peers:
+        yield block("members", facts.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)
+    elif is_address(address) and own and address not in own and etcd.peer_url not in listed:
+        what = f"it advertises {etcd.peer_url}, which is not this host; its peers know it as {min(listed)}"
+        yield block("members", facts.host, what, remedy)
+
+
+def _check_unknown_members(
+    host: str, live: LiveMember, configs: Collection[EtcdConfig], inventory: Inventory
+) -> Iterator[Finding]:
+    """Block if the running cluster has members that are neither masters of the inventory nor declared lost."""
+    masters = {etcd.member for etcd in configs} | {etcd.peer_url for etcd in configs}
+    unknown = {
+        name if has_started(name, urls) else f"{name} (never started)": (name, urls)
+        for name, urls in live.members.items()
+        if not masters & {name, *urls}
+    }
+    gone = {label for label, (name, urls) in unknown.items() if not {name, *urls}.isdisjoint(inventory.gone)}
+    if gone:
+        what = (
+            f"the running cluster lists {', '.join(sorted(gone))}, which is gone: the restored cluster does not have it"
+        )
+        yield warn("old-members", host, what, "never start it on its old disk")
+    remaining = {label: member for label, member in unknown.items() if label not in gone}
+    lost = {host.address for host in inventory.left_out}
+    unexplained = {label for label, (_, urls) in remaining.items() if not {url_host(url) for url in urls} & lost}
+    # Compare counts, because a lost master's peer URL may contain a name instead of its address.
+    if len(remaining) > len(lost):
+        extra = sorted(unexplained or remaining)
+        yield block(
+            "unknown-member",
+            host,
+            f"the running cluster has {pluralize(len(live.members), 'member')}, and no master of the inventory is "
+            f"{', '.join(extra)}",
+            f"add its host to the inventory; if it is gone for good: --gone {remaining[extra[0]][0]}",
+        )

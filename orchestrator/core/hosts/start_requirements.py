@@ -1,0 +1,88 @@
+"""The files, certificates and images that a host's control plane needs in order to start again."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable, Iterator, Mapping
+
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.trust import StartRequirements, parse_certificates
+
+KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
+"""kubelet's own kubeconfig (Kubernetes documentation, "PKI certificates and requirements")."""
+
+_CERTIFICATE_FLAG_SUFFIXES = ("cert-file", "certfile", "ca-file", "cafile", "client-certificate")
+"""Suffixes of the flags that name a certificate, such as `tls-cert-file` (Kubernetes, command line references)."""
+
+
+def format_requirements(pods: Iterable[StaticPod]) -> str:
+    """Return the list of requirements that `templates/host/lib/needs.sh` checks, one per line.
+
+    etcd's certificates are left out, because they have their own checks.
+    """
+    lines = [f"kubeconfig {KUBELET_KUBECONFIG}"]
+    for pod in pods:
+        if pod.part is None:
+            continue
+        lines += [f"file {path}" for path in pod.files]
+        lines += [f"image {image} {qualified_image_name(image)}" for image in pod.images]
+        if pod.part is not ControlPlaneComponent.ETCD:
+            lines += _certificate_lines(pod)
+    return "\n".join(dict.fromkeys(lines))
+
+
+def _certificate_lines(pod: StaticPod) -> Iterator[str]:
+    for name, path in pod.flags:
+        if path.startswith("/") and name.endswith(_CERTIFICATE_FLAG_SUFFIXES):
+            yield f"certificate {path}"
+        elif path.startswith("/") and name.endswith("kubeconfig"):
+            yield f"kubeconfig {path}"
+
+
+def qualified_image_name(image: str) -> str:
+    """Return the fully qualified name that containerd uses for an image: `etcd:3.5` is `docker.io/library/etcd:3.5`."""
+    name, has_digest, digest = image.partition("@")
+    first, slash, _ = name.partition("/")
+    if not slash:
+        name = f"docker.io/library/{name}"
+    elif "." not in first and ":" not in first and first != "localhost":
+        name = f"docker.io/{name}"
+    if has_digest:  # a digest makes the tag irrelevant
+        repository, image_and_tag = posixpath.split(name)
+        return f"{repository}/{image_and_tag.partition(':')[0]}@{digest}"
+    return name if ":" in posixpath.basename(name) else f"{name}:latest"
+
+
+def etcd_binary_values(etcd: EtcdConfig, binary_path: str, *, is_supplied: bool) -> dict[str, str]:
+    """Return the values for `stage/etcd.sh`, which places the member's etcd binary at the path ``binary_path``."""
+    names = {"image": etcd.image, "full_image": qualified_image_name(etcd.image)}
+    return {**names, "member": etcd.member_path, "program": binary_path, "brought": "yes" if is_supplied else ""}
+
+
+def components_using(path: str, pods: Iterable[StaticPod]) -> str:
+    """Return the names of the control plane components that use this file or image, for a message."""
+    users = [pod for pod in pods if path in (*pod.files, *pod.images, *(value for _, value in pod.flags))]
+    return " and ".join(dict.fromkeys(pod.part or pod.name for pod in users)) or "kubelet"
+
+
+FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
+_MAX_REQUIREMENTS = 1000
+"""Limits the number of findings that a host can cause. A real control plane has about 50 requirements."""
+
+
+def read_start_requirements(facts: Mapping[str, str]) -> StartRequirements:
+    """Parse the output of `templates/host/lib/needs.sh`."""
+    missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_MAX_REQUIREMENTS]]
+    logins = [line.partition(" ")[::2] for line in facts.get("logins", "").splitlines()[:_MAX_REQUIREMENTS]]
+    servers = [
+        line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_MAX_REQUIREMENTS]
+    ]
+    return StartRequirements(
+        certificates=parse_certificates(facts.get("needed_certificates", ""), _MAX_REQUIREMENTS),
+        missing_files=tuple(name for kind, name in missing if kind == "file"),
+        unknown_images=tuple(name for kind, name in missing if kind == "unknown-image"),
+        missing_images=tuple(name for kind, name in missing if kind == "image"),
+        servers=tuple(servers),
+        logins=tuple(logins),
+    )

@@ -1,0 +1,147 @@
+"""Build a draft inventory from a list of Kubernetes Nodes or from the JSON of `terraform output`.
+
+Sources: Kubernetes' Node API; kubeone's page "Terraform Integration".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from itertools import zip_longest
+from typing import Any
+
+from orchestrator.core.inventory.ansible import CONTROL_PLANE_PATTERN, ETCD_PATTERN, WORKERS_PATTERN, names_for_role
+from orchestrator.core.inventory.ansible_groups import as_variables
+from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name
+from orchestrator.core.inventory.file_kinds import as_mapping
+from orchestrator.core.inventory.login import Login
+from orchestrator.core.inventory.values import is_host_key
+from orchestrator.errors import UsageError
+
+KUBEONE_HOSTS_OUTPUT = "kubeone_hosts"
+_KUBEONE_WORKERS = "kubeone_static_workers"
+_MASTER_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+
+
+def draft_from_nodes(nodes: Iterable[Mapping[str, Any]], name: str, distribution: str) -> Draft:
+    """Return the draft for a list of Node objects from the API server. Raises UsageError if none is a master."""
+    masters: list[DraftHost] = []
+    workers: list[DraftHost] = []
+    for node in nodes:
+        labels = node["metadata"].get("labels") or {}
+        group = masters if any(label in labels for label in _MASTER_LABELS) else workers
+        group.append(DraftHost(node["metadata"]["name"], _node_address(node) or node["metadata"]["name"]))
+    if not masters:
+        raise UsageError("no Node has a control plane label: query a master with `orchestrator init USER@MASTER`")
+    return _make_draft(name, distribution, masters, workers)
+
+
+def _node_address(node: Mapping[str, Any]) -> str:
+    address_by_type = {entry["type"]: entry["address"] for entry in reversed(node["status"].get("addresses") or ())}
+    return str(address_by_type.get("InternalIP") or address_by_type.get("ExternalIP") or "")
+
+
+def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str) -> Draft:
+    """Return the draft for Terraform's output. Raises UsageError if it names no master.
+
+    The output is either in kubeone's format, or has lists of addresses under names such as `masters` and `workers`.
+    """
+    values = {key: output["value"] for key, output in data.items()}
+    if control := as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane")):
+        return _draft_from_kubeone(control, values, name, distribution)
+    keys_by_role = [names_for_role(values, role) for role in (ETCD_PATTERN, CONTROL_PLANE_PATTERN, WORKERS_PATTERN)]
+    etcd, control_plane, workers = (
+        [host for key in keys for host in _output_hosts(values[key])] for keys in keys_by_role
+    )
+    masters = etcd or control_plane
+    api_servers = _without_addresses_of(control_plane, masters)
+    unused_keys = [key for key in values if not any(key in keys for keys in keys_by_role)]
+    return replace(
+        _make_draft(name, distribution, masters, _without_addresses_of(workers, masters + api_servers)),
+        api_servers=tuple(api_servers),
+        guess="the file does not name one",
+        left_out=tuple(f"the output {key}: no known role" for key in unused_keys),
+    )
+
+
+def _without_addresses_of(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
+    addresses = {host.address for host in others}
+    return [host for host in hosts if host.address not in addresses]
+
+
+def _draft_from_kubeone(
+    control: Mapping[str, object], values: Mapping[str, object], name: str, distribution: str
+) -> Draft:
+    pools = {pool: as_mapping(hosts) for pool, hosts in as_mapping(values.get(_KUBEONE_WORKERS)).items()}
+    bastions = BastionCollector(
+        host for pool in (control, *pools.values()) for host in _as_strings(pool.get("hostnames"))
+    )
+    masters = list(_kubeone_hosts(control, bastions))
+    workers = [host for pool in pools.values() for host in _kubeone_hosts(pool, bastions)]
+    left_out = [
+        f"the workers {pool}: machine-controller creates them; add them under `workers`"
+        for pool in as_mapping(values.get("kubeone_workers"))
+    ]
+    left_out += [
+        f"ssh_agent_socket of {pool}: set IdentityAgent in your ssh_config"
+        for pool, hosts in {"control_plane": control, **pools}.items()
+        if hosts.get("ssh_agent_socket") not in (None, "", "env:SSH_AUTH_SOCK")
+    ]
+    draft = _make_draft(name or str(control.get("cluster_name") or ""), distribution, masters, workers)
+    return replace(draft, bastions=bastions.hosts, left_out=tuple(left_out)).with_defaults()
+
+
+def _kubeone_hosts(pool: Mapping[str, object], bastions: BastionCollector) -> Iterator[DraftHost]:
+    """Yield the hosts of one pool.
+
+    kubeone logs in to the bastion with the hosts' private key and, by default, with their user.
+    """
+    settings = as_variables(pool)
+    user, key = settings.get("ssh_user", ""), settings.get("ssh_private_key_file", "")
+    jump = ""
+    if address := settings.get("bastion"):
+        host_key, port = _as_host_key(settings.get("bastion_host_key", "")), _as_port(settings.get("bastion_port", ""))
+        jump = bastions.add([DraftHost(address, address, host_key, settings.get("bastion_user") or user, port, key)])
+    columns = [
+        _as_strings(pool.get(column)) for column in ("hostnames", "public_address", "private_address", "ssh_hosts_keys")
+    ]
+    for name, public, private, host_key in zip_longest(*columns, fillvalue=""):
+        if address := public or private or name:
+            yield DraftHost(
+                name or address,
+                address,
+                _as_host_key(host_key),
+                user,
+                _as_port(settings.get("ssh_port", "")),
+                key,
+                jump,
+            )
+
+
+def _as_strings(value: object) -> list[str]:
+    return [str(item or "") for item in value] if isinstance(value, list) else []
+
+
+def _as_port(text: str) -> int | None:
+    return int(text) or None if text.isdecimal() else None
+
+
+def _as_host_key(text: str) -> str:
+    return text.strip() if is_host_key(text.strip()) else ""
+
+
+def _output_hosts(value: object) -> Iterator[DraftHost]:
+    """Yield the hosts of one output, which is a mapping of names to addresses, a list of addresses, or one address."""
+    if isinstance(value, Mapping):
+        yield from (DraftHost(str(name), str(address)) for name, address in value.items())
+    else:
+        yield from (
+            DraftHost(address, address) for address in _as_strings([value] if isinstance(value, str) else value)
+        )
+
+
+def _make_draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
+    if not masters:
+        raise UsageError("the file names no master")
+    cluster = name or derive_cluster_name(tuple(masters))
+    return Draft(cluster, distribution, Login("", "", None), "", tuple(masters), workers=tuple(workers))

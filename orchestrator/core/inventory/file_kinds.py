@@ -1,0 +1,83 @@
+"""Recognise which other tool wrote a file that lists a cluster's hosts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from enum import StrEnum
+
+INI_SECTION = re.compile(r"^[ \t]*\[([^:\]\s]+)(?::(\w+))?\][ \t\r]*(?:#.*)?$", re.MULTILINE)
+_NATIVE_HOST_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
+
+
+class HostFileKind(StrEnum):
+    """A kind of file in which another tool lists a cluster's hosts. The values are used in messages."""
+
+    ANSIBLE = "an inventory of Ansible"
+    KUBECONFIG = "a kubeconfig"
+    TERRAFORM = "Terraform's output"
+    RKE = "a configuration of RKE"
+    K0SCTL = "a configuration of k0sctl"
+
+
+UNSUPPORTED_REASONS = {
+    HostFileKind.RKE: "RKE runs etcd in a container of its own",
+    HostFileKind.K0SCTL: "k0s starts etcd itself",
+}
+"""Why the orchestrator cannot restore the clusters of these tools."""
+
+
+def detect_file_kind(text: str, data: object) -> HostFileKind | None:
+    """Return the kind of a file, or None for an orchestrator inventory or an unknown format.
+
+    ``data`` is the parsed content of ``text`` if the file is YAML.
+    """
+    if isinstance(data, Mapping) and data and all(_is_terraform_output(value) for value in data.values()):
+        return HostFileKind.TERRAFORM
+    if is_ansible(text, data):
+        return HostFileKind.ANSIBLE
+    if not isinstance(data, Mapping):
+        return None
+    if data.get("kind") == "Config" and "clusters" in data:
+        return HostFileKind.KUBECONFIG
+    if str(data.get("apiVersion")).startswith("k0sctl."):
+        return HostFileKind.K0SCTL
+    nodes = data.get("nodes")
+    is_rke = isinstance(nodes, list) and any(isinstance(node, Mapping) and "role" in node for node in nodes)
+    return HostFileKind.RKE if is_rke else None
+
+
+def _is_terraform_output(value: object) -> bool:
+    return isinstance(value, Mapping) and {"type", "value"} <= value.keys()
+
+
+def is_ansible(text: str, data: object) -> bool:
+    """Return whether a file is an Ansible inventory. ``data`` is the parsed content of ``text`` if the file is YAML."""
+    if not isinstance(data, Mapping):
+        return INI_SECTION.search(text) is not None and not re.search(r"^(format|cluster|masters):", text, re.MULTILINE)
+    if any(key in data and not isinstance(data[key], Mapping) for key in ("format", "cluster", "distribution")):
+        return False
+    if "all" in data or "_meta" in data:
+        return True
+    if (
+        "defaults" in data
+        or "policies" in data
+        or any(_is_native_group(data.get(key)) for key in ("masters", "workers"))
+    ):
+        return False
+    return any(as_mapping(group).keys() & {"hosts", "children"} for group in data.values())
+
+
+def _is_native_group(group: object) -> bool:
+    """Return whether a group uses syntax of an orchestrator inventory that Ansible would reject or misread."""
+    hosts = as_mapping(group).get("hosts")
+    if isinstance(group, list) or isinstance(hosts, list) or "settings" in as_mapping(group):
+        return True
+    return any(
+        isinstance(host, str) or as_mapping(host).keys() & _NATIVE_HOST_KEYS for host in as_mapping(hosts).values()
+    )
+
+
+def as_mapping(value: object) -> Mapping[str, object]:
+    """Return the value if it is a mapping, or else an empty mapping."""
+    return value if isinstance(value, Mapping) else {}

@@ -1,0 +1,84 @@
+"""The named values that a script takes: parsing their declaration, and binding and assigning them.
+
+A script declares its values in its opening comment, for example `# values: folder [owner] units...`. Here `folder` is
+required, `owner` is optional, and `units` is a list, which the script reads as `"$@"`. A script has at most one list.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cache
+
+ScriptValues = Mapping[str, str | tuple[str, ...]]
+"""The values for a script, by name. A tuple is the value of the script's list."""
+
+_NAME = re.compile(r"[a-z][a-z0-9_]*")
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptHeader:
+    """The names of the values that a script takes. ``list_name`` is empty if the script takes no list."""
+
+    required: frozenset[str] = frozenset()
+    optional: frozenset[str] = frozenset()
+    list_name: str = ""
+
+    @property
+    def names(self) -> frozenset[str]:
+        """All declared names."""
+        return self.required | self.optional | ({self.list_name} if self.list_name else frozenset())
+
+
+@cache
+def parse_header(text: str) -> ScriptHeader:
+    """Parse the `# values:` lines of a rendered script.
+
+    Raises ValueError if a name is not a lowercase identifier, or if there is more than one list.
+    """
+    words = [word for line in re.findall(r"^# values: (.*)$", text, re.MULTILINE) for word in line.split()]
+    lists = [word.removesuffix("...") for word in words if word.endswith("...")]
+    optional = [word[1:-1] for word in words if word.startswith("[") and word.endswith("]")]
+    required = [word for word in words if not word.endswith(("...", "]"))]
+    for name in (*lists, *optional, *required):
+        if not _NAME.fullmatch(name):
+            raise ValueError(f"{name!r} cannot name a value")
+    if len(lists) > 1:
+        raise ValueError(f"two lists: {' and '.join(lists)}")
+    return ScriptHeader(frozenset(required), frozenset(optional), "".join(lists))
+
+
+def bind_values(file: str, text: str, values: ScriptValues) -> tuple[dict[str, str], tuple[str, ...]]:
+    """Check the values against the script's header, and return its variables and its list arguments.
+
+    An optional value that is not given becomes an empty string. Raises ValueError if a required value is missing, or if
+    a given value is undeclared or of the wrong kind.
+    """
+    header = parse_header(text)
+    if mismatched := sorted((values.keys() - header.names) | (header.required - values.keys())):
+        raise ValueError(f"{file}: values that do not fit its header: {', '.join(mismatched)}")
+    variables = dict.fromkeys(sorted(header.optional), "")
+    items: tuple[str, ...] = ()
+    for name, value in values.items():
+        if isinstance(value, str) == (name == header.list_name):
+            raise ValueError(f"{file}: {name} is {'a list' if name == header.list_name else 'not a list'}")
+        if isinstance(value, str):
+            variables[name] = value
+        else:
+            items = value
+    return variables, items
+
+
+SAFE_ECHO = """echo() { printf '%s\\n' "$*"; }\n"""
+"""A shell function that replaces `echo`. dash's `echo` turns a literal \\n in a value into a newline, so a crafted
+name could add lines to a file."""
+
+
+def shell_assignments(values: Mapping[str, str]) -> str:
+    """Return shell lines that assign the values. Each value is quoted, so the shell never interprets its content."""
+    for name in values:
+        if not _NAME.fullmatch(name):
+            raise ValueError(f"{name!r} cannot name a value")
+    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in sorted(values.items()))

@@ -1,0 +1,95 @@
+"""Translate between the resource names that kubectl uses and those in etcd's keys."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from orchestrator.core.inventory.document import did_you_mean
+from orchestrator.errors import UsageError
+from orchestrator.kubernetes.api_groups import api_resource
+from orchestrator.kubernetes.registry import OTHER_KEYS, ObjectKey
+
+RESOURCE_ALIASES = {
+    "cm": "configmaps",
+    "crd": "customresourcedefinitions",
+    "cj": "cronjobs",
+    "deploy": "deployments",
+    "ds": "daemonsets",
+    "ep": "endpoints",
+    "ev": "events",
+    "hpa": "horizontalpodautoscalers",
+    "ing": "ingress",
+    "ingresses": "ingress",
+    "limits": "limitranges",
+    "netpol": "networkpolicies",
+    "no": "nodes",
+    "ns": "namespaces",
+    "pc": "priorityclasses",
+    "pdb": "poddisruptionbudgets",
+    "po": "pods",
+    "pv": "persistentvolumes",
+    "pvc": "persistentvolumeclaims",
+    "quota": "resourcequotas",
+    "rc": "controllers",
+    "replicationcontrollers": "controllers",
+    "rs": "replicasets",
+    "sa": "serviceaccounts",
+    "sc": "storageclasses",
+    "sts": "statefulsets",
+    "svc": "services",
+}
+"""Maps kubectl's short names to resources, and current resource names to the older ones in etcd's keys.
+
+Source: pkg/registry in kubernetes/kubernetes.
+"""
+
+
+def resolve_resource(word: str, resources: Collection[str]) -> str:
+    """Return the resource in ``resources`` that a name typed by the user refers to.
+
+    The name may be a plural, a singular, a kind or a short name, with or without its API group. Built-in resources
+    take precedence. Raises UsageError if the name is ambiguous, or if nothing matches; the error then suggests the
+    closest resource.
+    """
+    kind, _, group = word.lower().partition(".")
+    base_name = RESOURCE_ALIASES.get(kind, kind)
+    in_group = sorted(name for name in resources if not group or api_resource(name).startswith(f"{group}/"))
+    for plural in (base_name, f"{base_name}s", f"{base_name}es", f"{base_name.removesuffix('y')}ies"):
+        matches = [name for name in in_group if name.partition(".")[0] in (plural, RESOURCE_ALIASES.get(plural))]
+        built_in = [name for name in matches if "." not in name]
+        matches = built_in or matches
+        if len(matches) > 1:
+            raise UsageError(f"{word} may mean {' or '.join(matches)}: name one of them")
+        if matches:
+            return matches[0]
+    names = sorted(name for name in resources if name != OTHER_KEYS)
+    raise UsageError(f"the snapshot has no {word}{did_you_mean(base_name, names)}")
+
+
+def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]]) -> str:
+    """Return the custom resource whose short name, singular or kind is ``word``, or an empty string.
+
+    Raises UsageError if several CustomResourceDefinitions use that name.
+    """
+    name, _, group = word.lower().partition(".")
+    matches = []
+    for definition in definitions:
+        spec = definition["spec"]
+        names = spec["names"]
+        aliases = (*(names.get("shortNames") or ()), names.get("singular"), names["kind"].lower())
+        if name in aliases and group in ("", spec["group"]):
+            matches.append(str(definition["metadata"]["name"]))
+    if len(matches) > 1:
+        raise UsageError(f"{word} may mean {' or '.join(sorted(matches))}: name one of them")
+    return matches[0] if matches else ""
+
+
+def kubectl_resource(key: ObjectKey) -> str:
+    """Return the name that kubectl uses for the object's resource."""
+    return key.resource if "." in key.resource else api_resource(key.resource).rpartition("/")[2] or key.resource
+
+
+def kubectl_name(key: ObjectKey) -> str:
+    """Return the object's resource and name for a message, such as `configmaps shop/prices`."""
+    return f"{kubectl_resource(key)} {key.full_name}"

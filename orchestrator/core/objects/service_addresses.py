@@ -1,0 +1,96 @@
+"""Give a recovered Service its old cluster IPs and node ports, unless another Service uses them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
+
+Json = Any
+
+SERVICES = "services"
+_IPS_FIELD, _HEALTH_PORT_FIELD = "spec.clusterIPs", "spec.healthCheckNodePort"
+_ADDRESS_FIELD = re.compile(r"spec\.(?:(clusterIPs?)(?:\[\d+\])?|ports\[\d+\]\.nodePort|healthCheckNodePort)")
+
+
+def _allocations(spec: Mapping[str, Json]) -> Iterator[tuple[str, str]]:
+    """Yield the field path and a description of each IP address and node port that is allocated to a Service."""
+    for address in spec.get("clusterIPs") or [spec.get("clusterIP")]:
+        if address and address != "None":
+            yield _IPS_FIELD, f"address {address}"
+    for index, port in enumerate(spec.get("ports") or ()):
+        if port.get("nodePort"):
+            yield f"spec.ports[{index}].nodePort", f"node port {port['nodePort']}"
+    if spec.get("healthCheckNodePort"):
+        yield _HEALTH_PORT_FIELD, f"node port {spec['healthCheckNodePort']}"
+
+
+def services_by_address(services: Iterable[Mapping[str, Json]]) -> dict[str, str]:
+    """Map each allocated IP address and node port to the `NAMESPACE/NAME` of the Service that uses it.
+
+    The keys are descriptions such as `address 10.96.0.10` and `node port 30080`.
+    """
+    return {
+        address: f"{service['metadata'].get('namespace')}/{service['metadata'].get('name')}"
+        for service in services
+        for _, address in _allocations(service.get("spec") or {})
+    }
+
+
+def with_old_addresses(
+    item: RecoveryItem, stored: Mapping[str, Json], live: ApiResponse, taken: Mapping[str, str]
+) -> RecoveryItem:
+    """Return the item of a Service with the IP addresses and node ports that it has in the snapshot.
+
+    A Service that will be created omits those that are ``taken``, which is the result of ``services_by_address``.
+    A Service that already exists is not changed, but gets a remark if its cluster IPs differ from the snapshot's.
+    """
+    spec = stored.get("spec") or {}
+    if item.action is not RecoveryAction.CREATE:
+        live_addresses = {address for _, address in _allocations(live.body.get("spec") or {})}
+        lost_ips = [
+            address for field, address in _allocations(spec) if field == _IPS_FIELD and address not in live_addresses
+        ]
+        if lost_ips and live.is_success:
+            return item.with_remark(f"it exists without its old {', '.join(lost_ips)}")
+        return item
+    ip_fields = {name: spec[name] for name in ("clusterIP", "clusterIPs") if spec.get(name)}
+    item = replace(item, value={**item.value, "spec": {**item.value.get("spec", {}), **ip_fields}})
+    for field, address in _allocations(spec):
+        if address in taken:
+            item = _drop_address(item, field, f"{address} is taken by {taken[address]}")
+    return item
+
+
+def without_rejected_address(item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
+    """Return the item of a Service without the IP address or node port that the API server rejected.
+
+    Return None if the response is not such a rejection.
+    """
+    if item.key.resource != SERVICES or item.action is not RecoveryAction.CREATE or response.status != 422:
+        return None
+    allocations = dict(_allocations(item.value["spec"]))
+    for cause in (response.body.get("details") or {}).get("causes") or ():
+        match = _ADDRESS_FIELD.fullmatch(str(cause.get("field")))
+        if match and (field := _IPS_FIELD if match[1] else match[0]) in allocations:
+            return _drop_address(item, field, f"{allocations[field]} is taken or out of range")
+    return None
+
+
+def _drop_address(item: RecoveryItem, field: str, reason: str) -> RecoveryItem:
+    """Remove one IP address or node port from a Service, so that the API server allocates a new one.
+
+    The Service is written after the other Services. Otherwise it could be given an address that one of them needs.
+    """
+    spec_keys = {_IPS_FIELD: ("clusterIP", "clusterIPs"), _HEALTH_PORT_FIELD: ("healthCheckNodePort",)}.get(field, ())
+    spec = {name: value for name, value in item.value["spec"].items() if name not in spec_keys}
+    if not spec_keys:
+        spec["ports"] = [
+            {name: value for name, value in port.items() if f"spec.ports[{index}].{name}" != field}
+            for index, port in enumerate(spec["ports"])
+        ]
+    return replace(item, value={**item.value, "spec": spec}, write_order=1).with_remark(f"{reason}: it gets a new one")

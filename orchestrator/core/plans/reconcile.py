@@ -1,0 +1,158 @@
+"""Reconciliation of the hosts' reports of a run: which run is open, and which plan it executes.
+
+What a host reports is untrusted. No single host decides what runs on another host or on the laptop:
+
+- Only masters are queried. A run copies its plan to every master before it claims the first one, so a run that is
+  unknown to most masters never started.
+- All masters must report the same plan. If a laptop died while it was removing a lost master from the plan, only some
+  masters have the reduced plan. The operator's `--without` option is then applied to every copy before comparing them.
+- If the plan is unknown to this laptop, it may run only scripts from a release of this tool and hooks from the
+  operator's inventory, and the operator must confirm it. An undo takes only the volume hook from the plan, and uses the
+  scripts of this release.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping, Sequence
+
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.inventory.declared import VolumesHook
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.call import Exec
+from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.outcome import ActionRecord
+from orchestrator.core.model.plan import Plan, Reboot
+from orchestrator.core.model.step_name import PhaseName, step_phase
+from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.scripts import Scripts, host_calls
+from orchestrator.core.text import join_names, shell_line
+from orchestrator.errors import HaltedError, suggest_command
+
+_ALLOWED_COMMANDS = frozenset(("systemctl", "test", "true"))
+"""The executables that a plan may run directly, without a script."""
+
+
+def open_runs(claims: Mapping[str, str], runs_by_master: Mapping[str, Collection[str]]) -> tuple[str, ...]:
+    """Return the runs that have claimed masters, ignoring runs that are unknown to most masters.
+
+    If one run has claimed a majority of the masters, only that run is returned.
+
+    Args:
+        claims: The run that has claimed each master.
+        runs_by_master: The runs that each master has a record of.
+    """
+    claiming = {
+        run
+        for run in claims.values()
+        if 2 * sum(run in runs for runs in runs_by_master.values()) >= len(runs_by_master)
+    }
+    majority = tuple(
+        run for run in claiming if 2 * sum(run == other for other in claims.values()) > len(runs_by_master)
+    )
+    return majority or tuple(sorted(claiming))
+
+
+def median_live_claim(claims: Collection[Claim]) -> Claim | None:
+    """Return the claim with the median heartbeat age, or None if the run may be taken over.
+
+    At least half of the masters have received a heartbeat as recently as the returned claim has.
+    """
+    by_age = sorted(claims, key=lambda claim: math.inf if claim.silent_s is None else claim.silent_s)
+    median = by_age[(len(by_age) - 1) // 2] if by_age else None
+    return median if median and median.is_held else None
+
+
+def agreed_plan(plans_by_host: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
+    """Return the plan that all masters report, after removing the masters named in ``without``.
+
+    ``plans_by_host`` has None for a master whose plan is unreadable. A master that the others' plan leaves out may
+    report an older plan, because it has missed the rest of the run. Raises HaltedError if the masters disagree.
+    """
+    reduced = {host: plan and _leave_out_listed(plan, without) for host, plan in plans_by_host.items()}
+    for candidate in reduced.values():
+        dissenters = {host for host, other in reduced.items() if not _is_same(candidate, other)}
+        if candidate and (
+            not dissenters or (2 * len(dissenters) < len(reduced) and dissenters.isdisjoint(candidate.masters))
+        ):
+            return candidate
+    raise HaltedError(
+        f"the masters have different plans: {'; '.join(_describe_variants(reduced))}", suggest_command("status")
+    )
+
+
+def most_reported_plan(plans_by_host: Mapping[str, Plan | None]) -> Plan | None:
+    """Return the plan to display: the one that most masters report. A tie goes to the plan with more masters."""
+    plans = [plan for plan in plans_by_host.values() if plan]
+    return max(plans, key=lambda plan: (plans.count(plan), -len(plan.inventory.left_out)), default=None)
+
+
+def _leave_out_listed(plan: Plan, names: Collection[str]) -> Plan:
+    listed = {host.name for host in plan.inventory.hosts}
+    return leave_out(plan, [name for name in names if name in listed])
+
+
+def _is_same(one: Plan | None, other: Plan | None) -> bool:
+    """Return whether two plans do the same thing.
+
+    The field ``lost`` is ignored, because its wording depends on the order in which masters were left out.
+    """
+    if one is None or other is None:
+        return False
+    ignored = {"lost": (), "format": 0}  # another release may have left the master out
+    return one is other or one.model_copy(update=ignored) == other.model_copy(update=ignored)
+
+
+def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:
+    """Describe which masters have which plan, including the `--without` option that could reconcile the plans."""
+    hosts: dict[str, list[str]] = {}
+    for host, plan in plans_by_host.items():
+        label = plan.sha256[:12] if plan else "one that is unreadable"
+        if plan and plan.inventory.left_out:
+            label += f" (--without {join_names([master.name for master in plan.inventory.left_out])})"
+        hosts.setdefault(label, []).append(host)
+    return [f"{join_names(names)} {'has' if len(names) == 1 else 'have'} {label}" for label, names in hosts.items()]
+
+
+def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
+    """Return a description of the plan's volume hook if it differs from the hook in the operator's inventory."""
+    planned = plan.inventory.policies.volumes
+    is_foreign = isinstance(planned, VolumesHook) and planned != inventory.policies.volumes
+    return ("the inventory's volumes policy",) if is_foreign else ()
+
+
+def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[str, ...]:
+    """Describe everything that the plan would run which comes from neither this tool nor the operator's inventory."""
+    policy = inventory.policies.volumes
+    allowed_hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
+    foreign = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_genuine(name, text)]
+    foreign += foreign_policy(plan, inventory)
+    actions = [step.act for phase in plan.phases for step in phase.steps]
+    hook_actions = [action for action in actions if isinstance(action, Hook | LocalHook)]
+    foreign += [
+        f"the hook {shell_line(hook.argv)}"
+        for hook in hook_actions
+        if hook.argv not in allowed_hooks or not all(map(_is_our_variable, hook.env))
+    ]
+    commands = [call for call in (*host_calls(plan.phases), *actions) if isinstance(call, Exec | Reboot)]
+    foreign += [f"the program {shell_line(call.argv)}" for call in commands if call.argv[0] not in _ALLOWED_COMMANDS]
+    return tuple(dict.fromkeys(foreign))
+
+
+def _is_our_variable(name: str) -> bool:
+    """Return whether this tool sets the variable for hooks. Others, such as PATH or LD_PRELOAD, could inject code."""
+    return name.startswith("ORCHESTRATOR_")
+
+
+def credible_records(plan: Plan, records: Mapping[str, Sequence[ActionRecord]]) -> dict[str, tuple[ActionRecord, ...]]:
+    """Return the records, keeping only those of the workers phase for hosts that are workers.
+
+    A worker's markers are evidence only of its own restart, never of the state of the masters.
+    """
+    control_plane = {host.name for host in plan.inventory.hosts_to_stop}
+    return {
+        host: tuple(
+            record for record in host_records if host in control_plane or step_phase(record.step) is PhaseName.WORKERS
+        )
+        for host, host_records in records.items()
+    }

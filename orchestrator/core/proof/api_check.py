@@ -1,0 +1,259 @@
+"""Prove that the API servers serve the restored cluster. The proof for etcd itself is in `core.proof.restored`.
+
+The result says what is proven, what failed, and what could not be checked. Nothing here depends on a clock. A lease
+counts as renewed since the restore if its resourceVersion, which is the revision that wrote it, is newer than the
+restored revision. A watch counts as fresh if it delivers a lease renewal while the query runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
+from orchestrator.core.proof.api_queries import ApiServerResponses, expected_counts
+from orchestrator.core.proof.evidence import Evidence, StaleKind
+from orchestrator.core.text import join_names
+from orchestrator.errors import NextStep, suggest_external
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.api_groups import api_resource
+
+
+class ApiFailure(Frozen):
+    """One failed check of the API servers.
+
+    Attributes:
+        host: The affected host. It is empty if the failure concerns the whole cluster.
+        what: A description of the failure.
+        kubectl: The arguments of a kubectl command that shows more details.
+    """
+
+    host: str
+    what: str
+    remedy: str
+    kubectl: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return f"{self.host}: {self.what}" if self.host else self.what
+
+
+class ApiCheckResult(Frozen):
+    """The result of checking the API servers.
+
+    Attributes:
+        answers: The responses of each API server.
+        counted: The number of resources whose object counts were compared with the snapshot.
+        uncounted: The snapshot's resources that no API serves under a known name.
+        unchecked: What could not be checked, and why.
+        ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
+    """
+
+    answers: tuple[ApiServerResponses, ...] = ()
+    failures: tuple[ApiFailure, ...] = ()
+    counted: int = 0
+    uncounted: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    ready_nodes: int = 0
+
+    @property
+    def fully_queried(self) -> tuple[ApiServerResponses, ...]:
+        """The responses of the API servers that responded to more than `/readyz`."""
+        return tuple(server for server in self.answers if server.is_fully_queried)
+
+    @property
+    def next_step(self) -> NextStep | None:
+        """The command that shows details of the first failure, if there is one."""
+        arguments = self.failures[0].kubectl if self.failures else ()
+        return suggest_external("kubectl", *arguments) if arguments else None
+
+
+_RESTART_REMEDY = "restart this API server: stop its process, and its supervisor will start it again"
+_READ_LOG_REMEDY = "read the API server's log on this host"
+_KUBELET_REMEDY = "start its kubelet; if the machine is gone for good, delete its Node"
+_SHOW_READY = ("get", "--raw", "/readyz?verbose")
+_SHOW_LEASES = ("get", "leases", "--all-namespaces")
+
+
+def judge_api_servers(
+    plan: Plan, responses: Sequence[ApiServerResponses], proof: Proof | None, evidence: Evidence | None
+) -> ApiCheckResult:
+    """Judge all API servers. ``proof`` is this attempt's proof of etcd, and ``evidence`` is what etcd contains now."""
+    expected = expected_counts(plan)
+    api_names = {name: api_resource(name) for name in expected}
+    checked = [server for server in responses if server.is_fully_queried]
+    counted = {name for name in expected if any(server.counts.get(api_names[name]) is not None for server in checked)}
+    etcd_counts = {row.resource: row.now for row in evidence.resources} if evidence else {}
+    mismatches = _count_mismatches(
+        checked, {name: (api_names[name], expected[name]) for name in sorted(counted)}, etcd_counts
+    )
+    differences, unchecked = tuple(mismatches), list(_skipped_controller_check(plan, checked, proof))
+    if evidence and evidence.missing:  # without etcd's own counts, a difference may just be a client's recent write
+        unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
+        differences = ()
+    unlistable = {name for name in expected if any(api_names[name] in server.errors for server in checked)}
+    renewed = {name for server in checked for name in server.renewed if _is_ready(server.nodes.get(name, ""))}
+    return ApiCheckResult(
+        answers=tuple(responses),
+        failures=(*liveness_failures(plan, responses, proof), *differences, *_dead_endpoints(evidence)),
+        counted=len(counted),
+        uncounted=tuple(sorted(expected.keys() - counted - unlistable)) if checked else (),
+        unchecked=tuple(dict.fromkeys((*_skipped_checks(responses, renewed), *unchecked))),
+        ready_nodes=len(renewed),
+    )
+
+
+def _skipped_checks(responses: Sequence[ApiServerResponses], renewed: set[str]) -> Iterator[str]:
+    hosts: dict[str, list[str]] = {}
+    for server in responses:
+        if server.unasked:
+            hosts.setdefault(server.unasked, []).append(server.host)
+    for reason, names in hosts.items():
+        yield f"objects, watches, controllers and Nodes on {join_names(names)}: {reason}"
+    checked = [server for server in responses if server.is_fully_queried]
+    for resource, error in (item for server in checked for item in server.errors.items()):
+        if not _is_server_fault(error):
+            yield f"{resource.lstrip('/')}: {error}"
+    for name in ("kube-controller-manager", "kube-scheduler") if checked else ():
+        if all(server.leaders.get(name) is None for server in checked):
+            yield f"{name}: it has no lease to renew"
+    if checked and not renewed:
+        yield "watches: no Node renewed its lease"
+
+
+def _skipped_controller_check(plan: Plan, checked: Sequence[ApiServerResponses], proof: Proof | None) -> Iterator[str]:
+    if checked and not plan.restored and proof is None:
+        yield "controllers: an earlier attempt started etcd, so it is unknown which of their renewals are new"
+
+
+def _is_server_fault(error: str) -> bool:
+    """Return whether an error is the API server's fault.
+
+    A failing conversion webhook does not count, because its pod may not have started yet.
+    """
+    return error.startswith("HTTP 5") and "conversion webhook" not in error
+
+
+def _list_failures(checked: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    for server in checked:
+        for resource, error in server.errors.items():
+            if _is_server_fault(error):
+                group, _, kind = resource.partition("/")
+                problem = f"its API server cannot list {resource.lstrip('/')}: {error}"
+                kubectl = ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
+                remedy = "an encryption key may be missing: read the API server's log on this host"
+                yield ApiFailure(host=server.host, what=problem, remedy=remedy, kubectl=kubectl)
+
+
+def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
+    """Yield a failure for each API server lease from the snapshot that is not renewed. Most expire within 15 s."""
+    for lease in evidence.stale if evidence else ():
+        if lease.kind is StaleKind.API_SERVER:
+            problem = (
+                f"the Service `kubernetes` still sends clients to {lease.name}, where no API server renews its lease"
+            )
+            remedy = f"on {lease.host}, run: {lease.command}"
+            yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=("get", "endpointslices", "kubernetes"))
+
+
+def may_be_transient(plan: Plan, served: ApiCheckResult, proof: Proof | None) -> bool:
+    """Return whether the only failures come from the comparison with etcd.
+
+    Such failures may disappear on a retry, because objects and leases come and go during the comparison.
+    """
+    return bool(served.failures) and not liveness_failures(plan, served.answers, proof)
+
+
+def liveness_failures(
+    plan: Plan, responses: Sequence[ApiServerResponses], proof: Proof | None
+) -> tuple[ApiFailure, ...]:
+    """Return the failures that waiting may resolve: API servers, watches, Nodes and controllers that are not up yet."""
+    return (
+        *server_failures(plan, responses),
+        *_idle_leaders(plan, [server for server in responses if server.is_fully_queried], proof),
+    )
+
+
+def server_failures(plan: Plan, responses: Sequence[ApiServerResponses]) -> tuple[ApiFailure, ...]:
+    """Return the failures of API servers, watches and Nodes. The controllers are left out, because they start last."""
+    checked = [server for server in responses if server.is_fully_queried]
+    excluded_nodes = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+    return (
+        *_unavailable_servers(responses),
+        *_list_failures(checked),
+        *_nodes_down(checked, excluded_nodes),
+        *_stale_watches(checked, excluded_nodes),
+    )
+
+
+def _unavailable_servers(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    for server in responses:
+        if not server.is_ready and not server.unasked and not server.fault:
+            problem = f"its API server is not ready: {server.readyz or 'no answer'}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_READ_LOG_REMEDY, kubectl=_SHOW_READY)
+        elif server.fault:
+            problem = f"its API server does not respond: {server.fault}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=_SHOW_READY)
+
+
+def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
+    """Yield a failure for each Node that is not Ready, or whose Ready status is stale.
+
+    The status is stale if no watch delivered a renewal of the Node's lease.
+    """
+    renewed = {name for server in checked for name in server.renewed}
+    for name in sorted({name for server in checked for name in server.nodes} - excluded_nodes):
+        statuses = (server.nodes.get(name, "Ready") for server in checked)
+        not_ready = [status for status in statuses if not _is_ready(status)]
+        if not_ready or name not in renewed:
+            problem = f"node {name} is {not_ready[0]}" if not_ready else f"node {name} does not renew its lease"
+            yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
+
+
+def _is_ready(status: str) -> bool:
+    return "Ready" in status.split(",")
+
+
+def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
+    """Yield a failure for each API server whose watch missed a lease renewal that another server delivered."""
+    renewed = {name for server in checked for name in server.renewed if name in server.nodes} - excluded_nodes
+    for server in checked:
+        if missed := sorted(renewed - set(server.renewed)):
+            problem = f"its watch does not deliver the lease renewals of {join_names(missed)}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=_SHOW_LEASES)
+
+
+def _idle_leaders(plan: Plan, checked: Sequence[ApiServerResponses], proof: Proof | None) -> Iterator[ApiFailure]:
+    """Yield a failure for each controller that has not renewed its leader lease since the restore.
+
+    A controller without a lease is skipped, because it runs without leader election.
+    """
+    baseline = plan.restored or proof
+    since = baseline.revision if baseline else 0
+    for name in ("kube-controller-manager", "kube-scheduler"):
+        revisions = [revision for server in checked if (revision := server.leaders.get(name)) is not None]
+        if revisions and max(revisions) <= since:
+            problem = f"{name} has not renewed its lease since etcd started"
+            remedy = f"read the log of {name} on the masters"
+            yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=_SHOW_LEASES)
+
+
+def _count_mismatches(
+    checked: Sequence[ApiServerResponses], expected: Mapping[str, tuple[str, int]], etcd_counts: Mapping[str, int]
+) -> Iterator[ApiFailure]:
+    """Yield a failure for each resource whose object count on an API server is implausible.
+
+    Clients write again as soon as the first API server is up, so any count between the snapshot's and etcd's current
+    one is accepted. ``expected`` maps each resource to its API name and its count in the snapshot.
+    """
+    for server in checked:
+        for name, (api_name, in_snapshot) in expected.items():
+            count, in_etcd = server.counts.get(api_name), etcd_counts.get(name, in_snapshot)
+            if count is None and api_name not in server.errors:  # another API server has counted it
+                problem = f"its API server does not serve {name}"
+                yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=("api-resources",))
+            elif count is not None and not min(in_snapshot, in_etcd) <= count <= max(in_snapshot, in_etcd):
+                etcd_note = f", etcd {in_etcd:,}" if in_etcd != in_snapshot else ""
+                problem = f"its API server has {count:,} {name}, the snapshot {in_snapshot:,}{etcd_note}"
+                group, _, kind = api_name.partition("/")
+                kubectl = ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
+                yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=kubectl)

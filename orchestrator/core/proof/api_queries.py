@@ -1,0 +1,218 @@
+"""Build the queries that check the API servers after a run, and parse their output.
+
+Each host runs `templates/host/observe/api.sh`. `core.proof.api_check` judges the parsed responses.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any
+
+from pydantic import Field
+
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.text import printable, to_int
+from orchestrator.core.timeouts import COUNT_OBJECTS_S, RENEWAL_S
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
+
+API_READY_SCRIPT = "api/is_ready.sh"
+
+_SELF_MANAGED_NAMES = """
+certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
+jobs leases pods replicasets resourceclaims resourceslices volumeattachments
+"""
+SELF_MANAGED_RESOURCES = frozenset(_SELF_MANAGED_NAMES.split())
+"""Resources that kubelets and controllers create and delete by themselves as soon as an API server is up.
+
+Their object counts therefore prove nothing. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner,
+history, endpoint, endpointslice, job, cronjob, podgc, deployment, resourceclaim, volume/attachdetach), pkg/kubelet
+(nodelease, csi), pkg/registry/core/service/ipallocator/controller; events expire (kube-apiserver `--event-ttl`, 1 h).
+"""
+
+
+class ApiServerResponses(Frozen):
+    """The responses of the API server on one host.
+
+    Attributes:
+        readyz: `ok`, or the readiness checks that fail.
+        unasked: Why nothing but `/readyz` was requested, if that is the case.
+        fault: Why the requests other than `/readyz` got no usable response, if that is the case.
+        counts: The number of objects for each `GROUP/RESOURCE`, or null if the resource could not be listed.
+        errors: The HTTP status and message for each resource that is served but could not be listed.
+        renewed: The nodes for which a watch delivered a lease renewal.
+        nodes: The status of each Node, as kubectl shows it.
+        leaders: The revision of the leader lease of the controller-manager and of the scheduler, or null if there is
+            no such lease.
+    """
+
+    host: str
+    readyz: str = ""
+    unasked: str = ""
+    fault: str = ""
+    counts: dict[str, int | None] = Field(default_factory=dict)
+    errors: dict[str, str] = Field(default_factory=dict)
+    renewed: tuple[str, ...] = ()
+    nodes: dict[str, str] = Field(default_factory=dict)
+    leaders: dict[str, int | None] = Field(default_factory=dict)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether `/readyz` reports that the API server is ready."""
+        return self.readyz == "ok"
+
+    @property
+    def is_fully_queried(self) -> bool:
+        """Whether the API server is ready and also responded to the other requests."""
+        return self.is_ready and not self.unasked and not self.fault
+
+    def with_renewals_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
+        """Return a copy with the lease renewals from an earlier query, for use after a query that did not watch."""
+        return self.model_copy(update={"renewed": earlier.renewed})
+
+
+# --- Queries ------------------------------------------------------------------------------------------------
+
+
+def api_server_queries(plan: Plan) -> dict[str, Script]:
+    """Return the query for each host whose API server the plan waits for.
+
+    The result is empty unless the plan is a restore or a rollback.
+    """
+    if plan.kind not in ("restore", "rollback"):
+        return {}
+    phases = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
+    barrier_queries = [query for phase in phases if phase and phase.barrier for query in phase.barrier.looks]
+    return {
+        query.host: _api_query(plan, query.host, query.call)
+        for query in barrier_queries
+        if isinstance(query.call, Script) and query.call.file == API_READY_SCRIPT
+    }
+
+
+def _api_query(plan: Plan, host: str, ready_check: Script) -> Script:
+    paths = plan.inventory.host(host).paths
+    values: dict[str, str | tuple[str, ...]] = {
+        "state": paths.state,
+        "run": plan.run,
+        "port": ready_check.values["port"],
+        "addresses": " ".join(ready_check.values["addresses"]),
+        "kubeconfig": paths.kubeconfig,
+        "seconds": str(int(RENEWAL_S)),
+        "resources": tuple(sorted(filter(None, map(api_resource, expected_counts(plan))))),
+    }
+    return Script(file="observe/api.sh", values=values, timeout_s=COUNT_OBJECTS_S)
+
+
+def without_watch(query: Script) -> Script:
+    """Return a copy of the query that does not wait for lease renewals."""
+    return query.model_copy(update={"values": {**query.values, "seconds": "0"}})
+
+
+def expected_counts(plan: Plan) -> dict[str, int]:
+    """Return the snapshot's object count for each resource whose count is expected to stay the same."""
+    counts = plan.cost.counts if plan.cost and plan.kind == "restore" else ()
+    ignored = SELF_MANAGED_RESOURCES | NOT_SERVED
+    return {row.resource: row.snapshot for row in counts if row.resource not in ignored and row.snapshot}
+
+
+# --- Responses ----------------------------------------------------------------------------------------------
+
+FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
+
+
+def read_api_responses(host: str, output: str) -> ApiServerResponses:
+    """Parse the output of `observe/api.sh` on one host. Unreadable parts are left out."""
+    facts = parse_facts(output)
+    responses = ApiServerResponses(
+        host=host, readyz=_readyz_summary(facts.get("readyz", "")), unasked=facts.get("unasked", "").strip()
+    )
+    if not responses.is_ready or responses.unasked:
+        return responses
+    body, _, status = facts.get("nodes", "").rstrip().rpartition("\n")
+    nodes = _node_statuses(body)
+    if status != "200" or nodes is None:
+        return responses.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
+    leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
+    leaders = {}
+    for name, text in leases.items():
+        try:
+            leaders[name] = None if text is None else _lease_revision(text)
+        except LookupError:
+            return responses.model_copy(update={"fault": f"cannot read the lease of {name}"})
+    return responses.model_copy(
+        update={
+            "counts": dict(_object_counts(facts.get("counts", ""))),
+            "errors": dict(_list_errors(facts.get("counts", ""))),
+            "renewed": tuple(facts.get("renewed", "").split()),
+            "nodes": nodes,
+            "leaders": leaders,
+        }
+    )
+
+
+def _readyz_summary(readyz: str) -> str:
+    """Reduce the response of `/readyz` to `ok` or to the checks that fail.
+
+    k8s.io/apiserver v0.34 pkg/server/healthz/healthz.go marks a failing check with `[-]`.
+    """
+    failing = [line.removeprefix("[-]") for line in readyz.splitlines() if line.startswith("[-]")]
+    return "; ".join(failing) or readyz.strip()
+
+
+def _node_statuses(body: str) -> dict[str, str] | None:
+    """Return the status of each Node in a Table response, or None if the response is not such a table.
+
+    The columns are defined in Kubernetes' pkg/printers/internalversion/printers.go, printNode.
+    """
+    with suppress(ValueError, KeyError, TypeError, IndexError, RecursionError):
+        table = json.loads(body)
+        columns = [column["name"] for column in table["columnDefinitions"]]
+        name, status = columns.index("Name"), columns.index("Status")
+        return {str(row["cells"][name]): str(row["cells"][status]) for row in table["rows"] or ()}
+    return None
+
+
+def _object_counts(text: str) -> Iterable[tuple[str, int | None]]:
+    for line in text.splitlines():
+        resource, status, number = (*line.split(" "), "", "")[:3]
+        yield resource, to_int(number, None) if status == "200" else None
+
+
+def _list_errors(text: str) -> Iterable[tuple[str, str]]:
+    for line in text.splitlines():
+        resource, status, _, message = (*line.split(" ", 3), "", "", "")[:4]
+        if status not in ("200", "404"):  # only 404 means that no API serves it
+            yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:220])
+
+
+def _lease_revision(body: str) -> int | None:
+    """Return the revision of the lease in a response, or None if there is no such lease. Raises LookupError."""
+    lease = single_object(body)
+    try:
+        return None if lease is None else int(lease["metadata"]["resourceVersion"])
+    except (ValueError, TypeError) as error:
+        raise LookupError("its resourceVersion is not a number") from error
+
+
+def single_object(body: str) -> dict[str, Any] | None:
+    """Return the only object in an API server's list response, with its kind, or None if the list is empty.
+
+    The scripts in plans of earlier releases request the object itself, so a bare object is accepted too. Raises
+    LookupError if the API server rejected the request, or if the response is not an object.
+    """
+    try:
+        response = json.loads(body)
+        kind = response["kind"]
+        if kind == "Status":
+            raise LookupError(printable(f"the API server says: {response.get('message', '')}"[:200]))
+        if not kind.endswith("List"):
+            return dict(response)
+        return {**response["items"][0], "kind": kind.removesuffix("List")} if response["items"] else None
+    except (ValueError, TypeError, AttributeError, RecursionError) as error:
+        raise LookupError("the API server's response is not an object") from error

@@ -1,0 +1,26 @@
+"""Explain why a member does not respond, using the last fatal line in its etcd's log."""
+
+from __future__ import annotations
+
+import re
+
+MAX_REASON_CHARS = 200
+"""The most characters of a host's log that one reason quotes."""
+_MAX_LINE_CHARS = 20_000  # the pattern takes 250 bytes of memory for each character
+_JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
+
+
+def explain_no_response(fatal_log_line: str) -> str:
+    """Return the reason to show for a member that does not respond.
+
+    ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
+    """
+    message = " ".join(_extract_message(fatal_log_line[:_MAX_LINE_CHARS]).split())
+    return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no answer on the peer port yet"
+
+
+def _extract_message(line: str) -> str:
+    """Extract the message and the error from a log line: JSON, JSON wrapped in Docker's JSON, or plain text."""
+    text = re.sub(r"\\(.)", r"\1", line) if '"log":"' in line else line
+    parts = [match[1] for name in ("msg", "error") if (match := re.search(_JSON_STRING_FIELD.format(name), text))]
+    return ": ".join(parts).replace('\\"', '"') or line

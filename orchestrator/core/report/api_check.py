@@ -1,0 +1,34 @@
+"""The lines that report the check of the API servers after a run."""
+
+from __future__ import annotations
+
+from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.text import join_names, pluralize, truncate_list
+
+Lines = tuple[tuple[str, str], ...]
+
+
+def api_check_lines(check: ApiCheckResult) -> Lines:
+    """Return labelled lines with the verdict, each failure with its remedy, and what was not checked and why."""
+    lines = [("API servers", _verdict(check))]
+    lines += [
+        ("API fault", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])
+    ]
+    lines += [("not checked", text) for text in truncate_list(check.unchecked)]
+    if check.uncounted:
+        lines.append(("not counted", f"{join_names(check.uncounted)}: no API serves them"))
+    return tuple(lines)
+
+
+def _verdict(check: ApiCheckResult) -> str:
+    total, checked = len(check.answers), check.fully_queried
+    ready = f"{sum(server.is_ready for server in check.answers)} of {total} ready"
+    if check.failures:
+        return f"not proven: {ready}, {pluralize(len(check.failures), 'failure')}"
+    if not checked:
+        return f"not proven: {ready}, and nothing more could be checked"
+    objects = f"hold the snapshot's objects ({pluralize(check.counted, 'resource')}), " if check.counted else ""
+    nodes = f"{pluralize(check.ready_nodes, 'Node')} Ready"
+    if check.unchecked:
+        return f"partly checked: {len(checked)} of {total} respond, {objects}{nodes}"
+    return f"proven: {len(checked)} of {total} respond, {objects}watches fresh, controllers running, {nodes}"

@@ -1,0 +1,188 @@
+"""The status of a run as text: a one-sentence summary, the commands to run next, and who holds the hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
+from orchestrator.core.report.plan import phase_heading
+from orchestrator.core.runs.down import DownComponents
+from orchestrator.core.runs.late import late_masters, next_phase
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.status import ProgressState, is_released, phase_states
+from orchestrator.core.runs.timeline import Outage
+from orchestrator.core.runs.way_out import take_over_command, way_out_command
+from orchestrator.core.text import format_duration, join_names, pluralize, printable
+from orchestrator.errors import NextStep, suggest_command
+
+
+@dataclass(frozen=True, slots=True)
+class OperatorChoice:
+    """A command that the operator can run next, and what it does."""
+
+    command: NextStep
+    meaning: str
+
+
+@dataclass(frozen=True, slots=True)
+class StatusSummary:
+    """What an operator needs to know first about a run.
+
+    Attributes:
+        sentence: The state of the run in one sentence.
+        choices: The commands that the operator can run next, the usual one first.
+        is_open: Whether the run still has work to do.
+        down: The components that the run has left stopped, by host.
+    """
+
+    sentence: str
+    choices: tuple[OperatorChoice, ...] = ()
+    is_open: bool = True
+    down: DownComponents = field(default_factory=dict)
+
+
+def summarize_status(
+    plan: Plan,
+    records: RecordsByHost,
+    claims: Mapping[str, Claim],
+    undone_by: str = "",
+    outage: Outage | None = None,
+    now_s: float = 0,
+    down: DownComponents | None = None,
+) -> StatusSummary:
+    """Summarize the state of a run from the markers that its steps left on the hosts."""
+    down = down or {}
+    if undone_by:
+        choice = OperatorChoice(suggest_command("status", undone_by), "shows the run that has undone this one")
+        return StatusSummary(f"UNDONE by run {undone_by}", (choice,), is_open=False)
+    if is_released(plan, records):
+        choice = OperatorChoice(suggest_command("runs"), "lists all runs, and what can still be undone")
+        return StatusSummary(
+            f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (choice,), is_open=False, down=down
+        )
+    holder = next((claim for claim in claims.values() if claim.is_held), None)
+    index = next_phase(plan, records)
+    phase, hosts = plan.phases[index], phase_states(plan, records)[index].hosts
+    is_phase_done = [state for state, names in hosts.items() if names] == [ProgressState.DONE]
+    stopped = "STOPPED after" if is_phase_done else "STOPPED in"
+    verb = "RUNNING in" if holder else stopped
+    where = f" on {holder.laptop}" if holder else ""
+    parts = [f"{verb} {phase_heading(plan, phase)}{where}{_describe_no_return(plan, phase.name)}"]
+    parts += [_describe_services(plan, records, phase.name, outage, now_s), _describe_old_data(plan, phase.name)]
+    sentence = "; ".join(part for part in parts if part)
+    if holder:
+        return StatusSummary(
+            sentence, (OperatorChoice(suggest_command("status", "--watch"), "follows the run's progress"),), down=down
+        )
+    return StatusSummary(sentence, _choices(plan, records, phase.name), down=down)
+
+
+def _describe_no_return(plan: Plan, name: PhaseName) -> str:
+    """Say whether the run is before or past the point of no return. An undo has no such point."""
+    no_return = point_of_no_return(plan) if plan.snapshot else None
+    if no_return is None:
+        return ""
+    names = [phase.name for phase in plan.phases]
+    is_past = names.index(name) >= names.index(no_return.name)
+    return f", {'past' if is_past else 'before'} the point of no return"
+
+
+def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outage: Outage | None, now_s: float) -> str:
+    """Say which services are down, on how many masters, and for how long."""
+    down = [
+        host
+        for host, host_records in records.items()
+        if host in plan.masters and any(_starts_outage(record.step) for record in host_records)
+    ]
+    if not down:
+        return f"services are as run {plan.undoes} left them" if plan.undoes else "nothing was stopped"
+    names = [phase.name for phase in plan.phases]
+    is_up = outage is not None and outage.ended_s is not None
+    if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
+        late = join_names(sorted(late_masters(plan, records)))
+        return f"etcd runs again on every master{f' but {late}' if late else ''}"
+    duration = f" for {format_duration(outage.seconds(now_s))}" if outage else ""
+    masters = pluralize(len(down), "master")
+    match name:
+        case PhaseName.STOP:
+            return f"the control plane is down on {masters}{duration}"
+        case PhaseName.START:
+            return f"etcd is starting on {masters}, and not proven{f'; outage{duration}' if duration else ''}"
+    return f"etcd is down on {masters}{duration}"
+
+
+def _starts_outage(step: str) -> bool:
+    name = step_name(step)
+    return name is not None and name.starts_outage
+
+
+def _describe_old_data(plan: Plan, name: PhaseName) -> str:
+    names = [phase.name for phase in plan.phases]
+    if plan.kind != "restore" or PhaseName.KEEP not in names:
+        return ""
+    return "old data kept" if names.index(name) >= names.index(PhaseName.KEEP) else "old data in place"
+
+
+def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[OperatorChoice, ...]:
+    resume = OperatorChoice(suggest_command("resume", plan.run), "continues from here")
+    exit_command = way_out_command(plan, name)
+    is_stopped = any(
+        step_phase(record.step) is PhaseName.STOP for host_records in records.values() for record in host_records
+    )
+    abort_meaning = (
+        "starts the masters on their old data; nothing is lost" if is_stopped else "frees the masters; nothing is lost"
+    )
+    meanings = {
+        "abort": "puts the old files back, and frees the masters" if plan.kind == "put-back" else abort_meaning,
+        "rollback": "stops all masters and puts the old data back; what was written since the restore is lost",
+        "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
+        "unlock": "gives up, and frees the masters",
+    }
+    choice = OperatorChoice(exit_command, meanings[exit_command.words[0]])
+    if plan.can_run:
+        return resume, choice
+    if exit_command.words[0] == "rollback":
+        return OperatorChoice(
+            take_over_command(plan, name), "completes the restore in a new run: this one cannot be resumed"
+        ), choice
+    return (choice,)
+
+
+def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], unreachable: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return a line for each attempt with the hosts that it holds, and a line for the unreachable hosts."""
+    by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
+    for host in (host for host in hosts if host not in unreachable):
+        claim = claims.get(host)
+        by_holder.setdefault((claim.run, claim.attempt, claim.laptop) if claim else None, []).append(host)
+    lines = [
+        printable(f"{join_names(names)}: {_describe_holder([claims[name] for name in names if name in claims])}")
+        for names in by_holder.values()
+    ]
+    unreachable_hosts = [host for host in hosts if host in unreachable]
+    return (*lines, f"{join_names(unreachable_hosts)}: no answer") if unreachable_hosts else tuple(lines)
+
+
+def _describe_holder(claims: Sequence[Claim]) -> str:
+    if not claims:
+        return "not held"
+    first = claims[0]
+    holder = f"held by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
+    heartbeat_ages_s = [claim.silent_s for claim in claims if claim.silent_s is not None]
+    if not heartbeat_ages_s:
+        return f"{holder}, which has exited"
+    age = format_duration(min(heartbeat_ages_s))
+    if any(claim.is_held for claim in claims):
+        return f"{holder}, last heartbeat {age} ago"
+    return f"{holder}, no heartbeat for {age}"
+
+
+def event_line(event: Mapping[str, Any]) -> str:
+    """Format a journal event as one line: its time, its kind, and every field that is not empty."""
+    values = {name: value for name, value in event.items() if name not in ("at_utc", "kind") and value not in ("", {})}
+    fields = " ".join(f"{name}={value}" for name, value in values.items())
+    return printable(f"{event.get('at_utc', ''):20} {event['kind']} {fields}")

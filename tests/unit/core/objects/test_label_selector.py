@@ -1,0 +1,57 @@
+"""Label selectors mean what they mean to kubectl."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from orchestrator.core.objects.label_selector import parse_selector
+from orchestrator.errors import UsageError
+
+LABELS = {"app": "web", "example.com/tier": "front", "empty": ""}
+NAMES = st.sampled_from(["app", "tier", "example.com/tier"])
+VALUES = st.sampled_from(["web", "db", "front", ""])
+ANY = st.dictionaries(NAMES, VALUES)
+
+
+@pytest.mark.parametrize(
+    ("text", "matches"),
+    [
+        ("", True),
+        ("app=web", True),
+        ("app == web , example.com/tier=front", True),
+        ("app=web,example.com/tier=back", False),
+        ("app!=web", False),
+        ("missing!=web", True),
+        ("empty=", True),
+        ("app", True),
+        ("!app", False),
+        ("!missing", True),
+        ("app in (db, web)", True),
+        ("app notin (db,web),app", False),
+        ("missing in (a)", False),
+        ("missing notin (a)", True),
+    ],
+)
+def test_a_selector_matches(text: str, matches: bool) -> None:
+    assert parse_selector(text)(LABELS) is matches
+
+
+@pytest.mark.parametrize("text", ["app=web,", "=web", "app in web", "app=a b", "app>3", "a=b=c"])
+def test_others_are_refused(text: str) -> None:
+    with pytest.raises(UsageError, match="invalid selector"):
+        parse_selector(text)
+
+
+@given(labels=ANY, name=NAMES, values=st.lists(VALUES, min_size=1))
+def test_each_sign_has_an_opposite(labels: dict[str, str], name: str, values: list[str]) -> None:
+    many = f"({','.join(values)})"
+    for one, other in ((f"{name}={values[0]}", f"{name}!={values[0]}"), (f"{name} in {many}", f"{name} notin {many}")):
+        assert parse_selector(one)(labels) is not parse_selector(other)(labels)
+    assert parse_selector(f"{name} in {many}")(labels) is any(parse_selector(f"{name}={it}")(labels) for it in values)
+
+
+@given(labels=ANY, terms=st.lists(st.builds("{}={}".format, NAMES, VALUES), min_size=1))
+def test_all_terms_must_match(labels: dict[str, str], terms: list[str]) -> None:
+    assert parse_selector(",".join(terms))(labels) is all(parse_selector(it)(labels) for it in terms)
