@@ -1,4 +1,4 @@
-"""The texts that hosts run: rendered whole, and only those that a plan names."""
+"""Rendering of host scripts, and selection of the scripts that a plan uses."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def probe(file: str) -> Probe:
     return Probe(looks=(Query(host="m", call=Script(file=file)), Query(host="m", call=Exec(argv=("true",)))))
 
 
-def test_a_plan_carries_all_that_it_names_and_no_more() -> None:
+def test_plan_includes_exactly_the_scripts_it_uses() -> None:
     steps = (
         Step(id="keep.a/m", host="m", title="a", act=Script(file="act.sh"), done_if=probe("seen.sh")),
         Step(id="keep.b/m", host="m", title="b", act=Exec(argv=("true",))),
@@ -32,32 +32,32 @@ def test_a_plan_carries_all_that_it_names_and_no_more() -> None:
     assert scripts_used_by([], TEXTS) == {}
 
 
-def test_a_text_that_is_not_there_is_an_error() -> None:
+def test_missing_script_raises() -> None:
     with pytest.raises(KeyError):
         scripts_used_by([Phase(name=PhaseName.KEEP, title="keep", barrier=probe("absent.sh"))], TEXTS)
 
 
-def test_only_what_lies_in_the_hosts_folder_is_a_script() -> None:
+def test_only_templates_in_host_directory_are_scripts() -> None:
     templates = {"host/a.sh": 'one\n{% include "b.sh" %}', "b.sh": "two\n"}
     assert Scripts(templates) == {"a.sh": "one\ntwo\n"}
 
 
-def test_missing_text_is_an_error() -> None:
+def test_missing_include_raises() -> None:
     with pytest.raises(KeyError, match="missing"):
         dict(Scripts({"host/a.sh": '{% include "missing.sh" %}'}))
 
 
-def test_the_products_texts_are_rendered() -> None:
+def test_shipped_scripts_are_fully_rendered() -> None:
     assert all("{%" not in text and "{{" not in text for text in scripts().values())
     assert set(plan().files) < set(scripts())
     for name, text in plan().files.items():
         assert text == scripts()[name]
 
 
-def test_a_script_of_an_earlier_release_is_ours_under_its_own_name_alone() -> None:
-    earlier = "echo an earlier text\n"
-    sums = f"{hashlib.sha256(earlier.encode()).hexdigest()}  stop/hold.sh\n"
-    found = Scripts({"host/stop/hold.sh": "echo today\n", "released/0.1.0.sha256": sums})
-    assert found.is_genuine("stop/hold.sh", earlier)
-    assert not found.is_genuine("stop/hold.sh", f"{earlier}rm -rf /\n")
-    assert not found.is_genuine("keep/copy.sh", earlier)
+def test_released_script_is_genuine_only_under_its_own_name() -> None:
+    released_text = "echo an earlier text\n"
+    sums = f"{hashlib.sha256(released_text.encode()).hexdigest()}  stop/hold.sh\n"
+    library = Scripts({"host/stop/hold.sh": "echo today\n", "released/0.1.0.sha256": sums})
+    assert library.is_genuine("stop/hold.sh", released_text)
+    assert not library.is_genuine("stop/hold.sh", f"{released_text}rm -rf /\n")
+    assert not library.is_genuine("keep/copy.sh", released_text)

@@ -1,4 +1,4 @@
-"""Quantities, names and foreign text."""
+"""Formatting of sizes, durations, name lists and untrusted text."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from orchestrator.core.text import format_duration, format_size, join_names, one
 
 
 @pytest.mark.parametrize(
-    ("size_bytes", "words"),
+    ("size_bytes", "expected"),
     [
         (0, "0 B"),
         (1023, "1023 B"),
@@ -18,12 +18,12 @@ from orchestrator.core.text import format_duration, format_size, join_names, one
         (5 << 50, "5120.0 TiB"),
     ],
 )
-def test_size(size_bytes: int, words: str) -> None:
-    assert format_size(size_bytes) == words
+def test_format_size(size_bytes: int, expected: str) -> None:
+    assert format_size(size_bytes) == expected
 
 
 @pytest.mark.parametrize(
-    ("seconds", "words"),
+    ("seconds", "expected"),
     [
         (-1, "0s"),
         (0.4, "0s"),
@@ -36,24 +36,24 @@ def test_size(size_bytes: int, words: str) -> None:
         (3725, "1h02m"),
     ],
 )
-def test_duration(seconds: float, words: str) -> None:
-    assert format_duration(seconds) == words
+def test_format_duration(seconds: float, expected: str) -> None:
+    assert format_duration(seconds) == expected
 
 
-def test_count() -> None:
+def test_pluralize() -> None:
     assert (pluralize(1, "key"), pluralize(0, "key"), pluralize(100_321, "key")) == ("1 key", "0 keys", "100,321 keys")
 
 
-def test_listed() -> None:
+def test_join_names_truncates_long_lists() -> None:
     names = [f"h{number}" for number in range(9)]
     assert join_names(names[:6]) == "h0, h1, h2, h3, h4, h5"
     assert join_names(names) == "h0, h1, h2 and 6 more"
 
 
-def test_printable() -> None:
+def test_printable_replaces_control_characters() -> None:
     assert printable("a\r\n b\t\x1b]0;title\x07 é\u202e") == "a b ?]0;title? é?"
 
 
-def test_several_texts_get_a_line_each() -> None:
+def test_multiple_messages_get_one_line_each() -> None:
     assert one_per_line("stop", ["m1: no answer"]) == "stop: m1: no answer"
     assert one_per_line("stop", ["m1: no answer", "m2: no answer"]) == "stop:\n  m1: no answer\n  m2: no answer"

@@ -1,4 +1,4 @@
-"""Names of steps: what can be told from a name alone, and that every plan uses names of the list."""
+"""Parsing step names, and checking that plans use only the names in `StepName`."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ PLANS = Path(__file__).parents[4] / "orchestrator" / "core" / "plans"
         ("", None),
     ],
 )
-def test_name_is_read_without_its_part(text: str, name: StepName | None) -> None:
+def test_name_is_parsed_without_its_part(text: str, name: StepName | None) -> None:
     assert step_name(text) is name
 
 
-def test_part_names_one_of_several_steps() -> None:
+def test_part_distinguishes_steps_of_same_name() -> None:
     name = step_name_with_part(StepName.DOWN_UNIT, "docker.socket")
     assert (name, step_name(name)) == ("down.unit.docker.socket", StepName.DOWN_UNIT)
 
@@ -51,18 +51,18 @@ def test_hold_alone_starts_no_outage() -> None:
 
 
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
-def test_every_step_of_plan_has_name_of_list(strategy: StrategyName) -> None:
+def test_every_planned_step_has_known_name(strategy: StrategyName) -> None:
     tool = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
-    made = plan(views={name: altered(view, tools=(tool,)) for name, view in masters().items()}, strategy=strategy)
-    assert [step.id for phase in made.phases for step in phase.steps if step_name(step.name) is None] == []
+    restore = plan(views={name: altered(facts, tools=(tool,)) for name, facts in masters().items()}, strategy=strategy)
+    assert [step.id for phase in restore.phases for step in phase.steps if step_name(step.name) is None] == []
 
 
-def test_plans_spell_no_name_of_step() -> None:
+def test_planners_contain_no_literal_step_names() -> None:
     names = re.compile(rf"[\"'/](?:{'|'.join(phase for phase in PhaseName)})\.(?!sh\b)[a-z]")
-    found = [
+    literals = [
         f"{path.name}: {line.strip()}"
         for path in PLANS.rglob("*.py")
         for line in path.read_text().splitlines()
         if names.search(line)
     ]
-    assert found == []
+    assert literals == []

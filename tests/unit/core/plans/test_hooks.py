@@ -1,4 +1,4 @@
-"""Hooks for persistent volumes: what is planned, what their markers say, and what leads on after one."""
+"""Persistent volume hooks: planning, undo, markers, and the advice after a failure."""
 
 from __future__ import annotations
 
@@ -33,20 +33,22 @@ from orchestrator.frozen import canonical_json
 from tests.support.builders import DATA, LAPTOP, RUN, inventory, masters, plan, snapshot_facts
 
 MASTERS = ("master-1", "master-2", "master-3")
-ARGV, BACK = ("/opt/put-back", "all of it"), ("/opt/take-back",)
+ARGV, UNDO_ARGV = ("/opt/put-back", "all of it"), ("/opt/take-back",)
 UNDO_RUN = "20261122t041007z-77aa"
 
 
-def policy(place: HookPlace, *, undo: tuple[str, ...] | None = BACK, rerunnable: bool = False) -> VolumesHook:
-    return VolumesHook(hook=ARGV, on=place, undo=undo, timeout_s=900, rerunnable=rerunnable)
+def hook_policy(
+    location: HookPlace, *, undo: tuple[str, ...] | None = UNDO_ARGV, rerunnable: bool = False
+) -> VolumesHook:
+    return VolumesHook(hook=ARGV, on=location, undo=undo, timeout_s=900, rerunnable=rerunnable)
 
 
-def hooked(place: HookPlace, *, rerunnable: bool = False) -> Plan:
-    return plan(inventory(volumes=policy(place, rerunnable=rerunnable)))
+def plan_with_hook(location: HookPlace, *, rerunnable: bool = False) -> Plan:
+    return plan(inventory(volumes=hook_policy(location, rerunnable=rerunnable)))
 
 
-def volumes(made: Plan) -> Phase:
-    phase = made.phase(PhaseName.VOLUMES)
+def volumes_phase(restore: Plan) -> Phase:
+    phase = restore.phase(PhaseName.VOLUMES)
     assert phase is not None
     return phase
 
@@ -55,16 +57,16 @@ def environments(steps: Sequence[Step]) -> dict[str, dict[str, str]]:
     return {step.host: step.act.env for step in steps if isinstance(step.act, Hook | LocalHook)}
 
 
-# --- what is planned --------------------------------------------------------------------------------------
+# --- Planning ---------------------------------------------------------------------------------------------
 
 
-def test_a_hook_on_the_masters_is_an_act_of_each() -> None:
-    made = hooked(HookPlace.MASTERS)
-    steps = volumes(made).steps
+def test_hook_on_masters_has_one_step_per_master() -> None:
+    restore = plan_with_hook(HookPlace.MASTERS)
+    steps = volumes_phase(restore).steps
     assert [step.id for step in steps] == [f"volumes.hook/{name}" for name in MASTERS]
     assert {step.rerunnable for step in steps} == {False}
-    told = environments(steps)["master-2"]
-    assert told == {
+    env = environments(steps)["master-2"]
+    assert env == {
         "ORCHESTRATOR_KIND": "restore",
         "ORCHESTRATOR_RUN": RUN,
         "ORCHESTRATOR_CLUSTER": "prod-1",
@@ -79,64 +81,64 @@ def test_a_hook_on_the_masters_is_an_act_of_each() -> None:
         PLAN_PATH_ENV: f"/var/lib/orchestrator/{RUN}/plan.json",
     }
     assert isinstance(steps[1].act, Hook)
-    command = made.command(steps[1].act)
-    assert command.argv == ("env", *(f"{name}={value}" for name, value in told.items()), *ARGV)
-    assert (command.timeout_s, command.leaves_daemon) == (900, True), "a daemon that it leaves must not keep our lock"
+    command = restore.command(steps[1].act)
+    assert command.argv == ("env", *(f"{name}={value}" for name, value in env.items()), *ARGV)
+    assert (command.timeout_s, command.leaves_daemon) == (900, True), "a daemon of the hook must not hold the lock"
 
 
-def test_a_hook_is_told_when_the_snapshot_was_taken() -> None:
-    known = snapshot_facts().model_copy(update={"newest_renewal_utc": "2026-11-22T02:08:01+00:00"})
-    (step,) = volumes(plan(inventory(volumes=policy(HookPlace.LAPTOP)), snapshot=known)).steps
-    told = environments([step])["master-1"]
-    assert told["ORCHESTRATOR_SNAPSHOT_TAKEN_UTC"] == "2026-11-22T02:08:01Z"
+def test_hook_receives_snapshot_time() -> None:
+    snapshot = snapshot_facts().model_copy(update={"newest_renewal_utc": "2026-11-22T02:08:01+00:00"})
+    (step,) = volumes_phase(plan(inventory(volumes=hook_policy(HookPlace.LAPTOP)), snapshot=snapshot)).steps
+    env = environments([step])["master-1"]
+    assert env["ORCHESTRATOR_SNAPSHOT_TAKEN_UTC"] == "2026-11-22T02:08:01Z"
 
 
-def test_a_hook_on_the_laptop_is_one_step() -> None:
-    made = hooked(HookPlace.LAPTOP, rerunnable=True)
-    (step,) = volumes(made).steps
+def test_laptop_hook_is_one_step() -> None:
+    restore = plan_with_hook(HookPlace.LAPTOP, rerunnable=True)
+    (step,) = volumes_phase(restore).steps
     assert (step.id, step.rerunnable) == ("volumes.hook/master-1", True)
     assert isinstance(step.act, LocalHook)
     assert step.act.argv == ARGV
-    assert PLAN_PATH_ENV not in step.act.env, "only the laptop that runs it knows where"
+    assert PLAN_PATH_ENV not in step.act.env, "only the laptop that runs the hook knows the plan's path"
 
 
-@pytest.mark.parametrize("place", HookPlace)
-def test_it_runs_only_while_all_are_held(place: HookPlace) -> None:
-    requires = volumes(hooked(place)).requires
+@pytest.mark.parametrize("location", HookPlace)
+def test_hook_requires_all_masters_held(location: HookPlace) -> None:
+    requires = volumes_phase(plan_with_hook(location)).requires
     assert requires is not None
-    assert [look.host for look in requires.looks] == list(MASTERS)
+    assert [query.host for query in requires.looks] == list(MASTERS)
 
 
-@pytest.mark.parametrize("place", HookPlace)
-def test_a_plan_with_a_hook_survives_being_written_and_read(place: HookPlace) -> None:
-    made = hooked(place)
-    again = Plan.model_validate_json(canonical_json(made))
-    assert again == made
-    assert isinstance(again.inventory.policies.volumes, VolumesHook)
+@pytest.mark.parametrize("location", HookPlace)
+def test_plan_with_hook_round_trips_through_json(location: HookPlace) -> None:
+    restore = plan_with_hook(location)
+    loaded = Plan.model_validate_json(canonical_json(restore))
+    assert loaded == restore
+    assert isinstance(loaded.inventory.policies.volumes, VolumesHook)
 
 
-def test_a_lost_master_takes_nothing_of_a_hook_with_it() -> None:
-    (moved,) = volumes(leave_out(hooked(HookPlace.LAPTOP), ["master-1"])).steps
+def test_hook_still_runs_after_master_is_left_out() -> None:
+    (moved,) = volumes_phase(leave_out(plan_with_hook(HookPlace.LAPTOP), ["master-1"])).steps
     assert moved.id == "volumes.hook/master-2"
-    left = volumes(leave_out(hooked(HookPlace.MASTERS), ["master-1"])).steps
-    assert [step.host for step in left] == ["master-2", "master-3"]
-    for step in (moved, *left):
+    remaining = volumes_phase(leave_out(plan_with_hook(HookPlace.MASTERS), ["master-1"])).steps
+    assert [step.host for step in remaining] == ["master-2", "master-3"]
+    for step in (moved, *remaining):
         assert environments([step])[step.host]["ORCHESTRATOR_MASTERS"] == "master-2 master-3"
 
 
-# --- what takes it back -----------------------------------------------------------------------------------
+# --- Undo -------------------------------------------------------------------------------------------------
 
 
-def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> UndoTarget:
-    """RUN, whose hook has begun on these hosts under that name."""
-    cluster, views = inventory(volumes=hook), masters()
+def undo_target(hook: Volumes | VolumesHook, started_steps: dict[str, str]) -> UndoTarget:
+    """Return a run to undo; ``started_steps`` maps each host to the hook step that started there."""
+    cluster, facts = inventory(volumes=hook), masters()
     records = {host: [ActionRecord("stop.hold", 1, ActionState.ENDED, 0)] for host in MASTERS}
-    for host, name in begun.items():
+    for host, name in started_steps.items():
         records[host].append(ActionRecord(name, 1, ActionState.DIED))
     return UndoTarget(
-        plan=plan(cluster, views),
+        plan=plan(cluster, facts),
         inventory=cluster,
-        facts_by_host=views,
+        facts_by_host=facts,
         distro=KUBLR,
         run=UNDO_RUN,
         laptop=LAPTOP,
@@ -145,49 +147,52 @@ def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> UndoTarget:
     )
 
 
-def undo_steps(made: UndoTarget, kind: str = "abort") -> tuple[Step, ...]:
+def undo_steps(target: UndoTarget, kind: str = "abort") -> tuple[Step, ...]:
     if kind == "rollback":
         started = {
-            host: [*it, ActionRecord("start.lift", 1, ActionState.ENDED, 0)] for host, it in made.records.items()
+            host: [*records, ActionRecord("start.lift", 1, ActionState.ENDED, 0)]
+            for host, records in target.records.items()
         }
-        made = replace(made, records=started)
-    phases = rollback.plan_rollback(made) if kind == "rollback" else abort.plan_abort(made)
+        target = replace(target, records=started)
+    phases = rollback.plan_rollback(target) if kind == "rollback" else abort.plan_abort(target)
     return next((phase.steps for phase in phases if phase.name is PhaseName.VOLUMES), ())
 
 
 @pytest.mark.parametrize("kind", ["abort", "rollback"])
-def test_it_is_taken_back_where_it_has_begun(kind: str) -> None:
-    steps = undo_steps(undone(policy(HookPlace.MASTERS), dict.fromkeys(MASTERS[1:], "volumes.hook")), kind)
+def test_hook_is_undone_on_hosts_where_it_started(kind: str) -> None:
+    steps = undo_steps(undo_target(hook_policy(HookPlace.MASTERS), dict.fromkeys(MASTERS[1:], "volumes.hook")), kind)
     assert [step.id for step in steps] == ["volumes.undo/master-2", "volumes.undo/master-3"]
-    told = environments(steps)["master-3"]
-    assert told["ORCHESTRATOR_KIND"] == kind
-    assert (told["ORCHESTRATOR_UNDOES"], told["ORCHESTRATOR_RUN"]) == (RUN, UNDO_RUN)
-    assert told["ORCHESTRATOR_MASTERS"] == "master-1 master-2 master-3"
-    assert told[PLAN_PATH_ENV] == f"/var/lib/orchestrator/{UNDO_RUN}/plan.json"
-    assert {step.act.argv for step in steps if isinstance(step.act, Hook)} == {BACK}
+    env = environments(steps)["master-3"]
+    assert env["ORCHESTRATOR_KIND"] == kind
+    assert (env["ORCHESTRATOR_UNDOES"], env["ORCHESTRATOR_RUN"]) == (RUN, UNDO_RUN)
+    assert env["ORCHESTRATOR_MASTERS"] == "master-1 master-2 master-3"
+    assert env[PLAN_PATH_ENV] == f"/var/lib/orchestrator/{UNDO_RUN}/plan.json"
+    assert {step.act.argv for step in steps if isinstance(step.act, Hook)} == {UNDO_ARGV}
 
 
-def test_one_that_was_only_about_to_begin_on_the_laptop_is_taken_back() -> None:
-    (step,) = undo_steps(undone(policy(HookPlace.LAPTOP), {"master-3": f"volumes.hook{BEGUN_SUFFIX}"}))
+def test_laptop_hook_with_only_start_marker_is_undone() -> None:
+    (step,) = undo_steps(undo_target(hook_policy(HookPlace.LAPTOP), {"master-3": f"volumes.hook{BEGUN_SUFFIX}"}))
     assert isinstance(step.act, LocalHook)
-    assert (step.host, step.act.argv) == ("master-3", BACK)
+    assert (step.host, step.act.argv) == ("master-3", UNDO_ARGV)
 
 
-def test_without_an_undo_the_operator_is_asked() -> None:
-    (step,) = undo_steps(undone(policy(HookPlace.MASTERS, undo=None), {"master-2": "volumes.hook"}))
+def test_hook_without_undo_command_pauses_for_operator() -> None:
+    (step,) = undo_steps(undo_target(hook_policy(HookPlace.MASTERS, undo=None), {"master-2": "volumes.hook"}))
     assert isinstance(step.act, Pause)
     assert step.act.answer_flag == VOLUMES_DONE_OPTION
 
 
-@pytest.mark.parametrize("hook", [policy(HookPlace.MASTERS), policy(HookPlace.LAPTOP), Volumes.PAUSE, Volumes.NONE])
-def test_what_has_not_begun_is_not_taken_back(hook: Volumes | VolumesHook) -> None:
-    assert undo_steps(undone(hook, {})) == ()
+@pytest.mark.parametrize(
+    "hook", [hook_policy(HookPlace.MASTERS), hook_policy(HookPlace.LAPTOP), Volumes.PAUSE, Volumes.NONE]
+)
+def test_unstarted_hook_is_not_undone(hook: Volumes | VolumesHook) -> None:
+    assert undo_steps(undo_target(hook, {})) == ()
 
 
-# --- what the markers say ---------------------------------------------------------------------------------
+# --- Markers ----------------------------------------------------------------------------------------------
 
-HOOK_STEP = volumes(hooked(HookPlace.MASTERS)).steps[0]
-LOCAL_STEP = volumes(hooked(HookPlace.LAPTOP)).steps[0]
+HOOK_STEP = volumes_phase(plan_with_hook(HookPlace.MASTERS)).steps[0]
+LOCAL_STEP = volumes_phase(plan_with_hook(HookPlace.LAPTOP)).steps[0]
 ENDED, DIED, RUNNING, WAITING = ActionState.ENDED, ActionState.DIED, ActionState.RUNNING, ActionState.WAITING
 
 
@@ -200,112 +205,125 @@ def begun(attempt: int, state: ActionState = ENDED) -> ActionRecord:
 
 
 @pytest.mark.parametrize(
-    ("records", "before"),
+    ("records", "expected"),
     [
         ((), PriorResult.NEVER),
         ((ActionRecord("volumes.hook", 1, WAITING),), PriorResult.NEVER),
         ((ended(1, 0),), PriorResult.DONE),
         ((ended(1, 3),), PriorResult.FAILED),
-        ((ended(1, 127),), PriorResult.FAILED),  # no such program: it did nothing
-        ((ended(1, 124),), PriorResult.DIED),  # its time was over
+        ((ended(1, 127),), PriorResult.FAILED),  # command not found, so nothing ran
+        ((ended(1, 124),), PriorResult.DIED),  # timed out
         ((ended(1, 137),), PriorResult.DIED),  # SIGKILL
         ((ActionRecord("volumes.hook", 1, DIED),), PriorResult.DIED),
         ((ended(1, 3), ActionRecord("volumes.hook", 2, DIED)), PriorResult.DIED),
-        ((ended(2, 0), ActionRecord("volumes.hook", 1, DIED)), PriorResult.DONE),  # the operator's word
+        ((ended(2, 0), ActionRecord("volumes.hook", 1, DIED)), PriorResult.DONE),  # confirmed by the operator
     ],
 )
-def test_only_what_a_hook_says_itself_counts(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
-    assert judge_past(HOOK_STEP, records) is before
+def test_only_hooks_own_exit_status_counts_as_result(records: tuple[ActionRecord, ...], expected: PriorResult) -> None:
+    assert judge_past(HOOK_STEP, records) is expected
 
 
 @pytest.mark.parametrize(
-    ("records", "before"),
+    ("records", "expected"),
     [
         ((begun(1, WAITING),), PriorResult.NEVER),
         ((begun(1),), PriorResult.DIED),
         ((begun(1), ended(1, 0)), PriorResult.DONE),
-        ((begun(1), begun(1), ended(1, 0)), PriorResult.DONE),  # one master was told of its end before the laptop died
+        ((begun(1), begun(1), ended(1, 0)), PriorResult.DONE),  # only one master got the end marker
         ((begun(1), ended(1, 3)), PriorResult.FAILED),
         ((begun(1), ended(1, 3), begun(2)), PriorResult.DIED),
         ((begun(1), ended(2, 0)), PriorResult.DONE),
     ],
 )
-def test_a_hook_on_a_laptop_that_began_and_did_not_end(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
-    assert judge_past(LOCAL_STEP, records) is before
+def test_laptop_hook_result_follows_start_and_end_markers(
+    records: tuple[ActionRecord, ...], expected: PriorResult
+) -> None:
+    assert judge_past(LOCAL_STEP, records) is expected
 
 
-def test_every_master_can_tell_of_a_hook_on_the_laptop() -> None:
+def test_laptop_hook_result_is_read_from_any_master() -> None:
     records = {"master-1": (), "master-2": (begun(1), ended(1, 0)), "master-3": (begun(1),)}
     assert judge_past(LOCAL_STEP, records_for_step(LOCAL_STEP, records)) is PriorResult.DONE
     assert judge_past(HOOK_STEP, records_for_step(HOOK_STEP, records)) is PriorResult.NEVER
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
-def test_it_runs_again_where_it_said_that_it_failed(step: Step) -> None:
-    assert [bool(rerun_refusal(step, past)) for past in PriorResult] == [False, False, False, True]
-    again = step.model_copy(update={"rerunnable": True})
-    assert not any(rerun_refusal(again, past) for past in PriorResult)
+def test_killed_hook_reruns_only_if_rerunnable(step: Step) -> None:
+    assert [bool(rerun_refusal(step, prior)) for prior in PriorResult] == [False, False, False, True]
+    rerunnable = step.model_copy(update={"rerunnable": True})
+    assert not any(rerun_refusal(rerunnable, prior) for prior in PriorResult)
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
-def test_the_operators_word_stands_only_for_what_has_begun(step: Step) -> None:
+def test_operator_can_confirm_only_failed_or_killed_hook(step: Step) -> None:
     answers = frozenset((VOLUMES_DONE_OPTION,))
-    assert [past for past in PriorResult if is_confirmed(step, past, answers)] == [PriorResult.FAILED, PriorResult.DIED]
-    assert not any(is_confirmed(step, past, frozenset()) for past in PriorResult)
+    assert [prior for prior in PriorResult if is_confirmed(step, prior, answers)] == [
+        PriorResult.FAILED,
+        PriorResult.DIED,
+    ]
+    assert not any(is_confirmed(step, prior, frozenset()) for prior in PriorResult)
 
 
-def test_a_hook_that_is_about_to_begin_opens_its_phase() -> None:
-    made = hooked(HookPlace.LAPTOP)
+def test_hook_start_marker_starts_its_phase() -> None:
+    restore = plan_with_hook(HookPlace.LAPTOP)
     records = {host: [begun(1)] for host in MASTERS}
-    assert made.phases[last_started_phase(made, [begun(1)])].name is PhaseName.VOLUMES
-    phase_state = phase_states(made, records)[last_started_phase(made, [begun(1)])]
+    assert restore.phases[last_started_phase(restore, [begun(1)])].name is PhaseName.VOLUMES
+    phase_state = phase_states(restore, records)[last_started_phase(restore, [begun(1)])]
     assert (phase_state.state, phase_state.reasons) == (
         ProgressState.DOUBT,
         {"master-1": "volumes.hook began but did not end"},
     )
 
 
-def test_a_hook_whose_end_one_master_alone_knows_is_not_forgotten() -> None:
-    made = hooked(HookPlace.LAPTOP)
-    before = made.phases[: [phase.name for phase in made.phases].index(PhaseName.VOLUMES)]
+def test_hook_end_marker_on_one_master_is_sufficient() -> None:
+    restore = plan_with_hook(HookPlace.LAPTOP)
+    earlier_phases = restore.phases[: [phase.name for phase in restore.phases].index(PhaseName.VOLUMES)]
     done = {
-        host: [ActionRecord(it.name, 1, ENDED, 0) for phase in before for it in phase.steps if it.host == host]
+        host: [
+            ActionRecord(step.name, 1, ENDED, 0)
+            for phase in earlier_phases
+            for step in phase.steps
+            if step.host == host
+        ]
         for host in MASTERS
     }
     done["master-2"].append(ended(1, 0))
     done["master-3"].append(ActionRecord("start.lift", 1, ENDED, 0))
-    assert missing_markers(made, done) == {}
+    assert missing_markers(restore, done) == {}
 
 
-# --- what leads on ----------------------------------------------------------------------------------------
+# --- Advice after a failure -------------------------------------------------------------------------------
 
-AGAIN = (f"; `resume` runs it again, and with {VOLUMES_DONE_OPTION} skips it as done", suggest_command("resume", "r1"))
-LOOK = (f"; check what it did, and resume with {VOLUMES_DONE_OPTION} once its work is done", None)
+RETRY_ADVICE = (
+    f"; `resume` runs it again, and with {VOLUMES_DONE_OPTION} skips it as done",
+    suggest_command("resume", "r1"),
+)
+INSPECT_ADVICE = (f"; check what it did, and resume with {VOLUMES_DONE_OPTION} once its work is done", None)
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
 @pytest.mark.parametrize(
-    ("outcome", "following"),
+    ("outcome", "advice"),
     [
-        (ActionOutcome(ActionResult.FAILED, 3), AGAIN),
-        (ActionOutcome(ActionResult.FAILED, 124), LOOK),
-        (ActionOutcome(ActionResult.DIED), LOOK),
-        (ActionOutcome(ActionResult.LOST), ("", suggest_command("resume", "r1"))),  # it may be running there still
+        (ActionOutcome(ActionResult.FAILED, 3), RETRY_ADVICE),
+        (ActionOutcome(ActionResult.FAILED, 124), INSPECT_ADVICE),
+        (ActionOutcome(ActionResult.DIED), INSPECT_ADVICE),
+        (ActionOutcome(ActionResult.LOST), ("", suggest_command("resume", "r1"))),  # the hook may still be running
     ],
 )
-def test_the_command_after_a_hook(step: Step, outcome: ActionOutcome, following: tuple[str, NextStep | None]) -> None:
-    found = step_failure_error(PhaseName.VOLUMES, [StepResult.from_failed_action(step, outcome)], "r1")
-    words, command = following
-    assert (found.exit_code, found.next_step) == (10, command)
-    assert found.message.endswith(words)
+def test_advice_after_hook_failure(step: Step, outcome: ActionOutcome, advice: tuple[str, NextStep | None]) -> None:
+    error = step_failure_error(PhaseName.VOLUMES, [StepResult.from_failed_action(step, outcome)], "r1")
+    suffix, command = advice
+    assert (error.exit_code, error.next_step) == (10, command)
+    assert error.message.endswith(suffix)
 
 
-def test_the_command_after_a_hook_in_doubt() -> None:
+def test_advice_when_hook_outcome_is_unknown() -> None:
     refused = StepResult(HOOK_STEP, False, ProbeAnswer.NO, rerun_refusal(HOOK_STEP, PriorResult.DIED))
     failed = StepResult.from_failed_action(HOOK_STEP, ActionOutcome(ActionResult.FAILED, 3))
-    found = step_failure_error(PhaseName.VOLUMES, [failed, refused], "r1")
-    assert found.message.endswith("\n" + LOOK[0].removeprefix("; "))
-    assert found.next_step is None
-    again = HOOK_STEP.model_copy(update={"rerunnable": True})
-    died = StepResult.from_failed_action(again, ActionOutcome(ActionResult.DIED))
-    assert step_failure_error(PhaseName.VOLUMES, [died], "r1").message.endswith(AGAIN[0])
+    error = step_failure_error(PhaseName.VOLUMES, [failed, refused], "r1")
+    assert error.message.endswith("\n" + INSPECT_ADVICE[0].removeprefix("; "))
+    assert error.next_step is None
+    rerunnable = HOOK_STEP.model_copy(update={"rerunnable": True})
+    died = StepResult.from_failed_action(rerunnable, ActionOutcome(ActionResult.DIED))
+    assert step_failure_error(PhaseName.VOLUMES, [died], "r1").message.endswith(RETRY_ADVICE[0])

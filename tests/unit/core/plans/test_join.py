@@ -1,4 +1,4 @@
-"""One failed member: when it may be thrown away, and what is planned."""
+"""Replacing one failed member with `join`: the preflight checks and the plan."""
 
 from __future__ import annotations
 
@@ -22,178 +22,186 @@ FAILED = "master-2"
 GIB = 1 << 30
 
 
-def views(*silent: str, other_cluster: str = "") -> dict[str, HostFacts]:
-    found = masters(3, quorum=True)
-    for name in silent:
-        found[name] = altered(found[name], live=None)
+def cluster_facts(*unreachable: str, other_cluster: str = "") -> dict[str, HostFacts]:
+    facts_by_host = masters(3, quorum=True)
+    for name in unreachable:
+        facts_by_host[name] = altered(facts_by_host[name], live=None)
     if other_cluster:
-        live = found[other_cluster].member.live
+        live = facts_by_host[other_cluster].member.live
         assert live is not None
-        found[other_cluster] = altered(found[other_cluster], live=replace(live, cluster_id="beef"))
-    return found
+        facts_by_host[other_cluster] = altered(facts_by_host[other_cluster], live=replace(live, cluster_id="beef"))
+    return facts_by_host
 
 
 @pytest.mark.parametrize(
-    ("seen", "blocked_by"),
+    ("facts_by_host", "blocked_by"),
     [
-        (views(FAILED), ""),
-        (views(FAILED, "master-1"), "quorum-missing"),
-        (views(FAILED, other_cluster="master-1"), "quorum-missing"),
-        (views(), "member-healthy"),
-        (views(other_cluster=FAILED), ""),
+        (cluster_facts(FAILED), ""),
+        (cluster_facts(FAILED, "master-1"), "quorum-missing"),
+        (cluster_facts(FAILED, other_cluster="master-1"), "quorum-missing"),
+        (cluster_facts(), "member-healthy"),
+        (cluster_facts(other_cluster=FAILED), ""),
     ],
-    ids=["one failed", "two failed", "two clusters", "none failed", "it is in a cluster of its own"],
+    ids=["one failed", "two failed", "two clusters", "none failed", "failed member in another cluster"],
 )
-def test_only_a_member_that_the_others_can_carry(seen: Mapping[str, HostFacts], blocked_by: str) -> None:
-    found = check_join(seen, FAILED, aided=False)
-    assert [finding.name for finding in found if finding.severity is Severity.BLOCK] == [blocked_by] * bool(blocked_by)
+def test_join_requires_failed_member_and_quorum_of_others(
+    facts_by_host: Mapping[str, HostFacts], blocked_by: str
+) -> None:
+    findings = check_join(facts_by_host, FAILED, aided=False)
+    assert [finding.name for finding in findings if finding.severity is Severity.BLOCK] == [blocked_by] * bool(
+        blocked_by
+    )
 
 
 @pytest.mark.parametrize(
-    ("name", "peer"), [("etcd1", "etcd2"), ("etcd2", "etcd1"), ("new", "etcd2")], ids=["URL", "name", "URL alone"]
+    ("name", "peer"), [("etcd1", "etcd2"), ("etcd2", "etcd1"), ("new", "etcd2")], ids=["URL", "name", "URL only"]
 )
-def test_a_failed_master_has_no_other_member_removed(name: str, peer: str) -> None:
-    seen = views(FAILED)
-    copied = replace(etcd_of(seen[FAILED]), member=name, peer_url=f"https://{peer}.kublr.local:2380")
-    (finding,) = check_join(seen | {FAILED: altered(seen[FAILED], config=copied)}, FAILED, aided=False)
+def test_config_matching_another_member_blocks_join(name: str, peer: str) -> None:
+    facts_by_host = cluster_facts(FAILED)
+    copied = replace(etcd_of(facts_by_host[FAILED]), member=name, peer_url=f"https://{peer}.kublr.local:2380")
+    (finding,) = check_join(
+        facts_by_host | {FAILED: altered(facts_by_host[FAILED], config=copied)}, FAILED, aided=False
+    )
     assert (finding.name, finding.can_override) == ("members", False)
 
 
-def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, HostFacts]:
-    """What masters show of a cluster that lists these members. Only those that it lists answer."""
+def facts_with_members(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, HostFacts]:
+    """Return the facts of a cluster with these members. Only listed members other than the failed one respond."""
     urls: dict[str, tuple[str, ...]] = {name: (f"https://{name}.kublr.local:2380",) for name in members}
-    found = {}
-    for name, view in masters(3, quorum=True).items():
-        assert view.member.live is not None
-        live = replace(view.member.live, members=urls, learners=learners, kube_system_uid="uid")
-        found[name] = altered(view, live=live if etcd_of(view).member in members and name != FAILED else None)
-    return found
+    facts_by_host = {}
+    for name, facts in masters(3, quorum=True).items():
+        assert facts.member.live is not None
+        live = replace(facts.member.live, members=urls, learners=learners, kube_system_uid="uid")
+        facts_by_host[name] = altered(facts, live=live if etcd_of(facts).member in members and name != FAILED else None)
+    return facts_by_host
 
 
 @pytest.mark.parametrize(
-    ("seen", "aided", "said"),
+    ("facts_by_host", "aided", "expected"),
     [
-        (listing("etcd0"), False, []),
-        (listing("etcd0"), True, ["agent-joins"]),
-        (listing("etcd0", "etcd1"), False, []),
-        (listing("etcd0", "etcd2"), True, []),
-        (listing("etcd0", "gone"), False, ["quorum-missing"]),
-        (listing("etcd0", "gone", learners=frozenset(("gone",))), False, ["join-refused"]),
+        (facts_with_members("etcd0"), False, []),
+        (facts_with_members("etcd0"), True, ["agent-joins"]),
+        (facts_with_members("etcd0", "etcd1"), False, []),
+        (facts_with_members("etcd0", "etcd2"), True, []),
+        (facts_with_members("etcd0", "gone"), False, ["quorum-missing"]),
+        (facts_with_members("etcd0", "gone", learners=frozenset(("gone",))), False, ["join-refused"]),
     ],
     ids=[
-        "the second of one",
-        "by the agent",
-        "listed, not up",
-        "third of two",
-        "half is gone",
-        "a learner is gone",
+        "second member",
+        "second member, aided",
+        "listed but not running",
+        "third member",
+        "one of two voters dead",
+        "dead learner",
     ],
 )
-def test_a_cluster_grows_if_the_members_that_it_lists_are_a_quorum(
-    seen: Mapping[str, HostFacts], aided: bool, said: list[str]
+def test_join_requires_quorum_of_listed_members(
+    facts_by_host: Mapping[str, HostFacts], aided: bool, expected: list[str]
 ) -> None:
-    """How many masters the inventory has does not matter: after a disaster the cluster lists fewer."""
-    assert [finding.name for finding in check_join(seen, FAILED, aided=aided)] == said
+    """The inventory's master count is irrelevant: after a disaster, the cluster lists fewer members."""
+    assert [finding.name for finding in check_join(facts_by_host, FAILED, aided=aided)] == expected
 
 
 def test_another_dead_voter_blocks_before_the_member_is_removed() -> None:
-    seen = {
-        name: altered(view, live=view.member.live and replace(view.member.live, ids={"etcd4": "e4"}))
-        for name, view in listing("etcd0", "etcd1", "etcd2", "etcd4").items()
+    facts_by_host = {
+        name: altered(facts, live=facts.member.live and replace(facts.member.live, ids={"etcd4": "e4"}))
+        for name, facts in facts_with_members("etcd0", "etcd1", "etcd2", "etcd4").items()
     }
-    (found,) = check_join(seen, FAILED, aided=False)
-    assert (found.name, found.severity, found.can_override) == ("join-refused", Severity.BLOCK, True)
-    assert "the member etcd4 " in found.what
-    assert found.remedy.endswith(" member remove e4")
-    assert "restore it on all masters" in check_join(seen, FAILED, aided=True)[-1].remedy
+    (finding,) = check_join(facts_by_host, FAILED, aided=False)
+    assert (finding.name, finding.severity, finding.can_override) == ("join-refused", Severity.BLOCK, True)
+    assert "the member etcd4 " in finding.what
+    assert finding.remedy.endswith(" member remove e4")
+    assert "restore it on all masters" in check_join(facts_by_host, FAILED, aided=True)[-1].remedy
 
 
-def test_a_member_cannot_catch_up_with_a_revision_that_nobody_has_told() -> None:
-    seen = {
-        name: altered(view, live=view.member.live and replace(view.member.live, revision=0))
-        for name, view in listing("etcd0", "etcd1", "etcd2").items()
+def test_join_is_blocked_if_no_member_reports_its_revision() -> None:
+    facts_by_host = {
+        name: altered(facts, live=facts.member.live and replace(facts.member.live, revision=0))
+        for name, facts in facts_with_members("etcd0", "etcd1", "etcd2").items()
     }
-    assert [it.what for it in check_join(seen, FAILED, aided=False)] == [
-        "no other member has told its revision in time"
+    assert [finding.what for finding in check_join(facts_by_host, FAILED, aided=False)] == [
+        "no other member reported its revision in time"
     ]
 
 
-def test_member_that_is_added_already_is_not_blocked_by_a_dead_voter() -> None:
-    seen = listing("etcd0", "etcd2", "etcd4")
-    url = etcd_of(seen[FAILED]).peer_url
-    for name, view in seen.items():
-        if live := view.member.live:
-            seen[name] = altered(view, live=replace(live, members=live.members | {url: (url,)}))
-    assert check_join(seen, FAILED, aided=False) == ()
+def test_already_added_member_is_not_blocked_by_dead_voter() -> None:
+    facts_by_host = facts_with_members("etcd0", "etcd2", "etcd4")
+    url = etcd_of(facts_by_host[FAILED]).peer_url
+    for name, facts in facts_by_host.items():
+        if live := facts.member.live:
+            facts_by_host[name] = altered(facts, live=replace(live, members=live.members | {url: (url,)}))
+    assert check_join(facts_by_host, FAILED, aided=False) == ()
 
 
 def with_disks(
-    data: Disk, log: Disk | None = None, *, state: Disk | None = None, program: str = "", database_bytes: int = GIB
+    data: Disk, wal: Disk | None = None, *, state: Disk | None = None, program: str = "", database_bytes: int = GIB
 ) -> dict[str, HostFacts]:
-    """The failed member has 2 GiB of old data; the others' database has that size, and more lies beside it."""
-    seen = views(FAILED)
-    others = {name: altered(view, database_bytes=database_bytes, data_bytes=9 * GIB) for name, view in seen.items()}
-    failed = seen[FAILED]
+    """Return facts in which the failed member has a 2 GiB database and the others have ``database_bytes``."""
+    facts_by_host = cluster_facts(FAILED)
+    others = {
+        name: altered(facts, database_bytes=database_bytes, data_bytes=9 * GIB) for name, facts in facts_by_host.items()
+    }
+    failed = facts_by_host[FAILED]
     assert failed.member.config is not None
-    etcd = replace(failed.member.config, wal_dir="/wal" if log else "", program=program)
-    failed = altered(failed, data_disk=data, wal_disk=log, state_disk=state or Disk("state", 40 * GIB))
+    etcd = replace(failed.member.config, wal_dir="/wal" if wal else "", program=program)
+    failed = altered(failed, data_disk=data, wal_disk=wal, state_disk=state or Disk("state", 40 * GIB))
     return others | {FAILED: altered(failed, config=etcd, database_bytes=2 * GIB, data_bytes=3 * GIB)}
 
 
-def refused(seen: Mapping[str, HostFacts], *, aided: bool = False) -> list[str]:
-    found = tuple(check_join_disk_space(inventory().host(FAILED), seen, aided=aided))
-    assert {(it.name, it.severity, it.host, it.can_override) for it in found} <= {
+def disk_blockers(facts_by_host: Mapping[str, HostFacts], *, aided: bool = False) -> list[str]:
+    findings = tuple(check_join_disk_space(inventory().host(FAILED), facts_by_host, aided=aided))
+    assert {(finding.name, finding.severity, finding.host, finding.can_override) for finding in findings} <= {
         ("disk", Severity.BLOCK, FAILED, False)
     }
-    return [it.what for it in found]
+    return [finding.what for finding in findings]
 
 
 ENOUGH = (GIB + WAL_BYTES) * 11 // 10
 
 
-def test_a_copy_needs_room_beside_the_old_data() -> None:
-    assert refused(with_disks(Disk("data", ENOUGH))) == []
-    (what,) = refused(with_disks(Disk("data", ENOUGH - 1)))
-    assert what == (
+def test_join_needs_disk_space_in_addition_to_old_data() -> None:
+    assert disk_blockers(with_disks(Disk("data", ENOUGH))) == []
+    (message,) = disk_blockers(with_disks(Disk("data", ENOUGH - 1)))
+    assert message == (
         f"the disk under {DATA} has 1.2 GiB free; 1.2 GiB are needed for a copy of the others' database (1.0 GiB), "
-        "its log (122.1 MiB); its old data is set aside, not deleted"
+        "its WAL (122.1 MiB); its old data is set aside, not deleted"
     )
 
 
-def test_an_agent_throws_the_old_database_away_first() -> None:
-    assert refused(with_disks(Disk("data", 0)), aided=True) == []
-    assert len(refused(with_disks(Disk("data", 0), database_bytes=3 * GIB), aided=True)) == 1
+def test_aided_join_counts_old_database_as_free_space() -> None:
+    assert disk_blockers(with_disks(Disk("data", 0)), aided=True) == []
+    assert len(disk_blockers(with_disks(Disk("data", 0), database_bytes=3 * GIB), aided=True)) == 1
 
 
-def test_a_log_and_a_program_may_have_disks_of_their_own() -> None:
-    roomy, full = Disk("data", 40 * GIB), Disk("other", 1 << 20)
-    (what,) = refused(with_disks(roomy, full))
-    assert what.startswith("the disk under /wal has 1.0 MiB free; 134.3 MiB are needed for its log (122.1 MiB)")
-    (what,) = refused(with_disks(roomy, state=full))
-    assert "etcd's program from its image" in what
-    assert refused(with_disks(roomy, state=full, program="/usr/bin/etcd")) == []
-    assert refused(with_disks(roomy, state=full), aided=True) == []
+def test_wal_and_binary_disks_are_checked_separately() -> None:
+    large, full = Disk("data", 40 * GIB), Disk("other", 1 << 20)
+    (message,) = disk_blockers(with_disks(large, full))
+    assert message.startswith("the disk under /wal has 1.0 MiB free; 134.3 MiB are needed for its WAL (122.1 MiB)")
+    (message,) = disk_blockers(with_disks(large, state=full))
+    assert "the etcd binary from its image" in message
+    assert disk_blockers(with_disks(large, state=full, program="/usr/bin/etcd")) == []
+    assert disk_blockers(with_disks(large, state=full), aided=True) == []
 
 
-def test_on_one_disk_all_of_it_counts() -> None:
-    one = Disk("one", ENOUGH)
-    (what,) = refused(with_disks(one, state=one))
-    assert "1.3 GiB are needed" in what
-    assert refused(with_disks(one, one, state=one, program="/usr/bin/etcd")) == []
+def test_space_requirements_add_up_on_shared_disk() -> None:
+    shared = Disk("one", ENOUGH)
+    (message,) = disk_blockers(with_disks(shared, state=shared))
+    assert "1.3 GiB are needed" in message
+    assert disk_blockers(with_disks(shared, shared, state=shared, program="/usr/bin/etcd")) == []
 
 
-def test_where_a_database_has_no_size_all_of_the_volume_counts() -> None:
-    assert "(9.0 GiB)" in refused(with_disks(Disk("data", ENOUGH), database_bytes=0))[0]
+def test_unknown_database_size_falls_back_to_volume_size() -> None:
+    assert "(9.0 GiB)" in disk_blockers(with_disks(Disk("data", ENOUGH), database_bytes=0))[0]
 
 
-def test_a_volume_that_is_not_there_is_no_matter_of_room() -> None:
-    seen = with_disks(Disk("data", 0))
-    assert refused(seen | {FAILED: altered(seen[FAILED], data_disk=None)}) == []
+def test_missing_volume_is_not_a_disk_space_finding() -> None:
+    facts_by_host = with_disks(Disk("data", 0))
+    assert disk_blockers(facts_by_host | {FAILED: altered(facts_by_host[FAILED], data_disk=None)}) == []
 
 
-def test_nothing_stops_and_only_that_member_is_touched() -> None:
-    seen = views(FAILED)
-    phases = JoinPlanner(inventory(), seen, KUBLR, RUN, LAPTOP, FAILED).phases()
+def test_aided_join_stops_nothing_and_changes_only_failed_member() -> None:
+    facts_by_host = cluster_facts(FAILED)
+    phases = JoinPlanner(inventory(), facts_by_host, KUBLR, RUN, LAPTOP, FAILED).phases()
     names = [PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.COMMIT, PhaseName.START, PhaseName.RELEASE]
     assert [phase.name for phase in phases] == names
     by_name = {phase.name: phase for phase in phases}
@@ -201,21 +209,23 @@ def test_nothing_stops_and_only_that_member_is_touched() -> None:
     assert FAILED not in {step.host for step in by_name[PhaseName.SAFEGUARD].steps}
     barrier = by_name[PhaseName.START].barrier
     assert barrier is not None
-    assert (barrier.judge, [look.host for look in barrier.looks]) == (Judge.EQUAL, sorted(seen))
+    assert (barrier.judge, [query.host for query in barrier.looks]) == (Judge.EQUAL, sorted(facts_by_host))
     assert barrier.expect == {
-        "cluster_id": next(view.member.live.cluster_id for view in seen.values() if view.member.live)
+        "cluster_id": next(facts.member.live.cluster_id for facts in facts_by_host.values() if facts.member.live)
     }
 
 
-def test_without_an_agent_the_member_alone_is_stopped_and_joins_before_its_service_starts() -> None:
-    seen = views(FAILED)
-    phases = {it.name: it for it in JoinPlanner(inventory(), seen, KUBEADM, RUN, LAPTOP, FAILED).phases()}
+def test_manual_join_stops_only_failed_member_and_adds_it_before_start() -> None:
+    facts_by_host = cluster_facts(FAILED)
+    phases = {
+        phase.name: phase for phase in JoinPlanner(inventory(), facts_by_host, KUBEADM, RUN, LAPTOP, FAILED).phases()
+    }
     assert list(phases) == [
         *(PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.STOP, PhaseName.DOWN),
         *(PhaseName.KEEP, PhaseName.COMMIT, PhaseName.START, PhaseName.API, PhaseName.RELEASE),
     ]
-    own = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.START)
-    touched = {step.host for name in own for step in phases[name].steps if step.name != "start.promote"}
+    member_phases = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.START)
+    touched = {step.host for name in member_phases for step in phases[name].steps if step.name != "start.promote"}
     assert touched == {FAILED}
     commit = phases[PhaseName.COMMIT]
     assert [(step.name, step.host) for step in commit.steps] == [
@@ -227,15 +237,15 @@ def test_without_an_agent_the_member_alone_is_stopped_and_joins_before_its_servi
     assert commit.order is Order.SEQUENCE
     lift = phases[PhaseName.START].steps[0]
     assert lift.requires is not None
-    (look,) = lift.requires.looks
-    assert look.host == FAILED
-    assert isinstance(look.call, Exec)
-    assert look.call.argv[-1].endswith("/joined")
+    (query,) = lift.requires.looks
+    assert query.host == FAILED
+    assert isinstance(query.call, Exec)
+    assert query.call.argv[-1].endswith("/joined")
 
 
 def test_authentication_blocks_before_the_member_is_stopped() -> None:
-    seen = {
-        name: altered(view, live=view.member.live and replace(view.member.live, requires_user=True))
-        for name, view in listing("etcd0", "etcd2").items()
+    facts_by_host = {
+        name: altered(facts, live=facts.member.live and replace(facts.member.live, requires_user=True))
+        for name, facts in facts_with_members("etcd0", "etcd2").items()
     }
-    assert [it.name for it in check_join(seen, FAILED, aided=False)] == ["etcd-auth"]
+    assert [finding.name for finding in check_join(facts_by_host, FAILED, aided=False)] == ["etcd-auth"]

@@ -1,4 +1,4 @@
-"""Going on without a master that is lost for good: what is planned, what is refused, what is said."""
+"""Continuing without a permanently lost master: checks, plans and reports."""
 
 from __future__ import annotations
 
@@ -24,104 +24,106 @@ QUORUM = frozenset(("quorum-healthy",))
 
 
 def without_lost() -> Plan:
-    """Planned from the beginning without it; the manifests of the others still name its member."""
+    """Return a plan made without the lost master, whose member the other masters' manifests still list."""
     cluster = inventory().leave_out([LOST])
-    return plan(cluster, {name: view for name, view in masters().items() if name != LOST})
+    return plan(cluster, {name: facts for name, facts in masters().items() if name != LOST})
 
 
-def hosts_in(made: Plan) -> set[str]:
-    """Every host that a plan acts on or looks at, or fetches from."""
-    found: set[str] = set()
-    for phase in made.phases:
+def hosts_in(restore: Plan) -> set[str]:
+    """Return every host that the plan changes, queries or copies from."""
+    hosts: set[str] = set()
+    for phase in restore.phases:
         probes = [phase.requires, phase.barrier]
         for step in phase.steps:
-            found |= {step.host, getattr(step.act, "source_host", "")}
+            hosts |= {step.host, getattr(step.act, "source_host", "")}
             probes += [step.requires, step.done_if]
-        found |= {look.host for probe in probes if probe for look in probe.looks}
-    return found - {""}
+        hosts |= {query.host for probe in probes if probe for query in probe.looks}
+    return hosts - {""}
 
 
 # --- Checks ---------------------------------------------------------------------------------------------
 
 
-def test_the_others_are_restored_without_it() -> None:
-    made = without_lost()
-    assert blockers(made.findings) == ()
-    assert hosts_in(made) == {"master-1", "master-3", "worker-1", "worker-2"}
-    assert made.masters == ("master-1", "master-3")
+def test_remaining_masters_are_restored() -> None:
+    restore = without_lost()
+    assert blockers(restore.findings) == ()
+    assert hosts_in(restore) == {"master-1", "master-3", "worker-1", "worker-2"}
+    assert restore.masters == ("master-1", "master-3")
 
 
-def test_without_saying_so_it_is_missed() -> None:
-    views = {name: view for name, view in masters(3).items() if name != LOST}
+def test_master_missing_from_inventory_is_a_blocker() -> None:
+    facts_by_host = {name: facts for name, facts in masters(3).items() if name != LOST}
     cluster = inventory(2)
     cluster = cluster.model_copy(update={"hosts": tuple(host for host in inventory().hosts if host.name != LOST)})
-    found = blockers(check_all(cluster, None, views, frozenset()))
-    assert {finding.name for finding in found} == {"members"}
+    findings = blockers(check_all(cluster, None, facts_by_host, frozenset()))
+    assert {finding.name for finding in findings} == {"members"}
 
 
 SIZES = [(2, 1), (3, 2), (4, 2), (5, 3), (7, 6)]
 
 
 def with_tool(count: int = 3) -> dict[str, HostFacts]:
-    return {name: altered(view, tools=(ETCDUTL,)) for name, view in masters(count).items()}
+    return {name: altered(facts, tools=(ETCDUTL,)) for name, facts in masters(count).items()}
 
 
 def without_first(count: int, lost: int) -> tuple[Inventory, dict[str, HostFacts]]:
     names = [f"master-{number + 1}" for number in range(lost)]
-    return inventory(count).leave_out(names), {name: it for name, it in with_tool(count).items() if name not in names}
+    return inventory(count).leave_out(names), {
+        name: facts for name, facts in with_tool(count).items() if name not in names
+    }
 
 
 @pytest.mark.parametrize(("count", "lost"), SIZES)
-def test_the_agent_needs_a_quorum_and_the_refusal_names_the_other_strategy(count: int, lost: int) -> None:
-    cluster, views = without_first(count, lost)
-    (finding,) = blockers(check_all(cluster, None, views, frozenset()))
+def test_aided_strategy_without_quorum_suggests_manual(count: int, lost: int) -> None:
+    cluster, facts_by_host = without_first(count, lost)
+    (finding,) = blockers(check_all(cluster, None, facts_by_host, frozenset()))
     assert finding.name == "left-out"
     assert "--strategy manual" in finding.remedy
 
 
 @pytest.mark.parametrize(("count", "lost"), SIZES)
-def test_the_manual_strategy_restores_exactly_the_masters_that_are_left(count: int, lost: int) -> None:
-    """The manifests still list every member. etcd ignores that."""
-    cluster, views = without_first(count, lost)
-    made = plan(cluster, views, strategy="manual")
-    assert blockers(made.findings) == ()
-    assert set(made.members) == {f"etcd{number}" for number in range(lost, count)}
-    stage = made.phase(PhaseName.STAGE)
+def test_manual_strategy_restores_exactly_the_remaining_masters(count: int, lost: int) -> None:
+    """The manifests still list every member, but etcd ignores that list."""
+    cluster, facts_by_host = without_first(count, lost)
+    restore = plan(cluster, facts_by_host, strategy="manual")
+    assert blockers(restore.findings) == ()
+    assert set(restore.members) == {f"etcd{number}" for number in range(lost, count)}
+    stage = restore.phase(PhaseName.STAGE)
     assert stage is not None
     clusters = [step.act.values["cluster"] for step in stage.steps if step.name == StepName.STAGE_RESTORE]  # type: ignore[union-attr]
-    assert clusters == [",".join(f"{name}={url}" for name, url in sorted(made.members.items()))] * (count - lost)
-    assert "Together they are a quorum of the old cluster" in made.lost[-1] or lost == count - lost
+    assert clusters == [",".join(f"{name}={url}" for name, url in sorted(restore.members.items()))] * (count - lost)
+    assert "Together they are a quorum of the old cluster" in restore.lost[-1] or lost == count - lost
 
 
-def test_no_master_at_all_is_not_enough() -> None:
-    cluster, views = without_first(1, 1)
-    found = blockers(check_all(cluster, None, views, frozenset(), RestoreMethod("manual")))
-    assert "left-out" in {finding.name for finding in found}
+def test_leaving_out_all_masters_is_blocked() -> None:
+    cluster, facts_by_host = without_first(1, 1)
+    findings = blockers(check_all(cluster, None, facts_by_host, frozenset(), RestoreMethod("manual")))
+    assert "left-out" in {finding.name for finding in findings}
 
 
 @pytest.mark.parametrize(
-    ("members", "lost", "said"),
+    ("members", "lost", "expected"),
     [
         (3, 2, "has 1 member; if one more fails, etcd stops"),
         (5, 1, "has 4 members; it survives the loss of 1 member"),
         (7, 2, "has 5 members; it survives the loss of 2 members"),
     ],
 )
-def test_the_plan_says_how_large_the_cluster_will_be(members: int, lost: int, said: str) -> None:
-    cluster, views = without_first(members, lost)
-    assert said in plan(cluster, views, strategy="manual").lost[-2]
+def test_plan_states_restored_cluster_size(members: int, lost: int, expected: str) -> None:
+    cluster, facts_by_host = without_first(members, lost)
+    assert expected in plan(cluster, facts_by_host, strategy="manual").lost[-2]
 
 
-def test_a_run_that_loses_its_quorum_cannot_go_on() -> None:
-    way_back = suggest_command("abort")
-    whole = plan(views=with_tool(), strategy="manual")
-    made = leave_out(whole, ["master-2", "master-3"])
+def test_run_cannot_continue_without_quorum() -> None:
+    abort_command = suggest_command("abort")
+    full_plan = plan(views=with_tool(), strategy="manual")
+    restore = leave_out(full_plan, ["master-2", "master-3"])
     with pytest.raises(RefusedError, match="1 of 3 members would remain, which is not a quorum") as refused:
-        refuse_minority(made, way_back)
-    assert refused.value.next_step == way_back
-    refuse_minority(leave_out(whole, ["master-2"]), way_back)
+        refuse_minority(restore, abort_command)
+    assert refused.value.next_step == abort_command
+    refuse_minority(leave_out(full_plan, ["master-2"]), abort_command)
     assert (
-        leave_out(whole, ["master-2"])
+        leave_out(full_plan, ["master-2"])
         .lost[-2]
         .startswith(
             "redundancy: until others join, the restored cluster has 2 members of 3; if one more fails, etcd stops"
@@ -129,72 +131,72 @@ def test_a_run_that_loses_its_quorum_cannot_go_on() -> None:
     )
 
 
-@pytest.mark.parametrize(("quorum", "said"), [(True, "its member answers"), (False, "it still has etcd data")])
-def test_a_master_that_is_not_lost_is_not_left_out(quorum: bool, said: str) -> None:
-    found = blockers(check_all(inventory().leave_out([LOST]), None, masters(quorum=quorum), QUORUM))
-    assert [(finding.name, finding.host) for finding in found] == [("left-out", LOST)]
-    assert found[0].what.startswith(said)
+@pytest.mark.parametrize(("quorum", "expected"), [(True, "its member responds"), (False, "it still has etcd data")])
+def test_master_with_live_member_or_data_cannot_be_left_out(quorum: bool, expected: str) -> None:
+    findings = blockers(check_all(inventory().leave_out([LOST]), None, masters(quorum=quorum), QUORUM))
+    assert [(finding.name, finding.host) for finding in findings] == [("left-out", LOST)]
+    assert findings[0].what.startswith(expected)
 
 
-def test_a_master_whose_disk_is_gone_may_still_answer() -> None:
-    views = masters()
-    views[LOST] = altered(views[LOST], members_on_disk=(), data_disk=None)
-    assert blockers(check_all(inventory().leave_out([LOST]), None, views, frozenset())) == ()
+def test_reachable_master_without_disk_can_be_left_out() -> None:
+    facts_by_host = masters()
+    facts_by_host[LOST] = altered(facts_by_host[LOST], members_on_disk=(), data_disk=None)
+    assert blockers(check_all(inventory().leave_out([LOST]), None, facts_by_host, frozenset())) == ()
 
 
-def test_an_unknown_host_is_not_left_out() -> None:
+def test_unknown_host_cannot_be_left_out() -> None:
     with pytest.raises(UsageError):
         inventory().leave_out(["master-9"])
 
 
-# --- In the middle of a run -----------------------------------------------------------------------------
+# --- During a run ---------------------------------------------------------------------------------------
 
 
-def test_a_run_goes_on_without_it_as_if_it_was_planned_so() -> None:
+def test_leaving_out_during_run_equals_planning_without_master() -> None:
     derived, planned = leave_out(plan(), [LOST]), without_lost()
-    for one, other in zip(derived.phases, planned.phases, strict=True):
-        if one.name is not PhaseName.RESOLVE:  # where the names of all were added already, they stay
-            assert one == other
+    for derived_phase, planned_phase in zip(derived.phases, planned.phases, strict=True):
+        if derived_phase.name is not PhaseName.RESOLVE:  # names already added to the hosts files stay
+            assert derived_phase == planned_phase
     assert derived.facts == planned.facts
     assert derived.sha256 != plan().sha256
     assert derived.inventory.host(LOST).role is Role.LEFT_OUT
 
 
-def test_leaving_out_twice_is_leaving_out_once() -> None:
+def test_leave_out_is_idempotent() -> None:
     once = leave_out(plan(), [LOST])
     assert leave_out(once, [LOST]) == once
     assert leave_out(once, []) == once
 
 
 @pytest.mark.parametrize("lost", ["master-1", "master-2", "master-3"])
-def test_nothing_waits_for_a_lost_safety_snapshot(lost: str) -> None:
-    made = leave_out(plan(views=masters(quorum=True), overrides=QUORUM), [lost])
-    safeguard = made.phase(PhaseName.SAFEGUARD)
+def test_safety_snapshot_does_not_wait_for_lost_master(lost: str) -> None:
+    restore = leave_out(plan(views=masters(quorum=True), overrides=QUORUM), [lost])
+    safeguard = restore.phase(PhaseName.SAFEGUARD)
     assert safeguard is not None
-    assert lost not in hosts_in(made)
+    assert lost not in hosts_in(restore)
     if not safeguard.steps:
         assert (safeguard.barrier, safeguard.note) == (None, "not completed: a master was lost during it")
 
 
-def test_the_operators_answer_is_kept_elsewhere() -> None:
-    made = leave_out(plan(inventory(volumes=Volumes.PAUSE)), ["master-1"])
-    volumes = made.phase(PhaseName.VOLUMES)
+def test_pause_step_moves_to_another_master() -> None:
+    restore = leave_out(plan(inventory(volumes=Volumes.PAUSE)), ["master-1"])
+    volumes = restore.phase(PhaseName.VOLUMES)
     assert volumes is not None
     (step,) = volumes.steps
     assert isinstance(step.act, Pause)
     assert (step.id, step.host) == ("volumes.pause/master-2", "master-2")
 
 
-# --- What is said ---------------------------------------------------------------------------------------
+# --- Report ---------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("made", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
-def test_the_report_says_what_must_never_be_started(made: Plan) -> None:
+@pytest.mark.parametrize("restore", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
+def test_report_warns_against_starting_left_out_master(restore: Plan) -> None:
     result = RunResult(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
-    lines = dict(result_lines(made, result, 60.0, "prod-1.yml"))
+    lines = dict(result_lines(restore, result, 60.0, "prod-1.yml"))
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]
     assert lines["left out"].endswith("with an empty one: `join master-2`")
     assert lines["next"] == "orchestrator join -i prod-1.yml master-2"
-    if made.lost != plan().lost:
-        assert LOST in made.lost[-1]
+    if restore.lost != plan().lost:
+        assert LOST in restore.lost[-1]

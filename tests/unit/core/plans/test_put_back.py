@@ -1,4 +1,4 @@
-"""The plan that writes the masters' files, and what is said after it."""
+"""The `put-back` plan, which restores the masters' files, and its result."""
 
 from __future__ import annotations
 
@@ -18,16 +18,18 @@ from orchestrator.core.scripts import scripts_used_by
 from tests.support import builders
 from tests.support.builders import LAPTOP, MADE_AT_UTC, RUN, altered, scripts
 
-CHANGE = HostFileSet(
+FILE_SET = HostFileSet(
     FileFingerprint(size_bytes=9, sha256="ab"), ("/etc/kubernetes", "/etc/kubernetes/x"), ("kubelet.service",)
 )
 
 
 def plan(*hosts: str, quorum: bool = False) -> Plan:
-    """A plan that writes files on these masters."""
-    inventory, views = builders.inventory(), builders.masters(quorum=quorum)
-    views = {name: altered(view, live=None) if name in hosts else view for name, view in views.items()}
-    phases = PutBackPlanner(inventory, dict.fromkeys(hosts, CHANGE), RUN, LAPTOP).phases()
+    """Return a plan that writes files on these masters."""
+    inventory, facts_by_host = builders.inventory(), builders.masters(quorum=quorum)
+    facts_by_host = {
+        name: altered(facts, live=None) if name in hosts else facts for name, facts in facts_by_host.items()
+    }
+    phases = PutBackPlanner(inventory, dict.fromkeys(hosts, FILE_SET), RUN, LAPTOP).phases()
     return Plan(
         kind="put-back",
         run=RUN,
@@ -35,23 +37,23 @@ def plan(*hosts: str, quorum: bool = False) -> Plan:
         tool_version="0.1.0",
         inventory=inventory,
         snapshot_path="/backups/prod-1.secrets.tar.age",
-        facts=binding_facts(inventory, views),
+        facts=binding_facts(inventory, facts_by_host),
         estimate=Estimate(upload_bytes=0, kept_bytes=0, outage_s=0, total_s=1),
         files=scripts_used_by(phases, scripts()),
         phases=phases,
     )
 
 
-def test_all_masters_are_claimed_and_have_their_files_before_any_is_written() -> None:
-    made = plan("master-1", "master-3")
-    claim, stage, commit, release = made.phases
+def test_claim_and_staging_finish_before_any_file_is_written() -> None:
+    put_back = plan("master-1", "master-3")
+    claim, stage, commit, release = put_back.phases
     assert [step.host for step in claim.steps] == ["master-1", "master-2", "master-3"]
     assert {step.host for step in (*stage.steps, *commit.steps)} == {"master-1", "master-3"}
     assert stage.barrier is not None
     assert commit.barrier is not None
-    assert {look.host for look in commit.barrier.looks} == {"master-1", "master-3"}
+    assert {query.host for query in commit.barrier.looks} == {"master-1", "master-3"}
     assert [step.act.sha256 for step in stage.steps if isinstance(step.act, Push)] == ["ab", "ab"]
-    assert {step.host for step in release.steps if step.name == StepName.RELEASE_CLAIM} == set(made.masters)
+    assert {step.host for step in release.steps if step.name == StepName.RELEASE_CLAIM} == set(put_back.masters)
 
 
 def test_no_step_starts_or_stops_a_service() -> None:
@@ -64,32 +66,32 @@ def test_no_step_starts_or_stops_a_service() -> None:
 
 
 @pytest.mark.parametrize(
-    ("made", "following"),
+    ("put_back", "next_command"),
     [
         (plan("master-1", "master-2", "master-3"), "restore -i prod-1.yml --snapshot /backups/ --identity key.txt"),
         (plan("master-2", quorum=True), "join -i prod-1.yml master-2"),
     ],
 )
-def test_next_is_a_restore_unless_the_others_have_a_quorum(made: Plan, following: str) -> None:
-    lines = dict(result_lines(made, RunResult(), 5.0, "prod-1.yml", identity="key.txt"))
-    assert lines["next"] == f"orchestrator {following}"
+def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_command: str) -> None:
+    lines = dict(result_lines(put_back, RunResult(), 5.0, "prod-1.yml", identity="key.txt"))
+    assert lines["next"] == f"orchestrator {next_command}"
     assert lines["result"] == "written: every path is as in the archive; no service was started"
 
 
-def test_next_leaves_out_the_same_masters() -> None:
-    made = plan("master-1", "master-2")
-    made = made.model_copy(update={"inventory": made.inventory.leave_out(["master-3"])})
-    lines = dict(result_lines(made, RunResult(), 5.0, "prod-1.yml"))
+def test_next_command_leaves_out_same_masters() -> None:
+    put_back = plan("master-1", "master-2")
+    put_back = put_back.model_copy(update={"inventory": put_back.inventory.leave_out(["master-3"])})
+    lines = dict(result_lines(put_back, RunResult(), 5.0, "prod-1.yml"))
     assert lines["next"] == "orchestrator restore -i prod-1.yml --snapshot /backups/ --without master-3"
 
 
 def test_open_run_can_be_resumed_or_aborted() -> None:
-    found = summarize_status(plan("master-1"), {}, {})
-    assert [way.command.words[0] for way in found.choices] == ["resume", "abort"]
-    assert "nothing was stopped" in found.sentence
+    summary = summarize_status(plan("master-1"), {}, {})
+    assert [choice.command.words[0] for choice in summary.choices] == ["resume", "abort"]
+    assert "nothing was stopped" in summary.sentence
 
 
-def test_change_keeps_its_labels() -> None:
-    change = replace(CHANGE, has_labels=True)
-    (step,) = PutBackPlanner(builders.inventory(), {"master-1": change}, RUN, LAPTOP).phases()[2].steps
+def test_files_with_archived_labels_are_not_relabelled() -> None:
+    file_set = replace(FILE_SET, has_labels=True)
+    (step,) = PutBackPlanner(builders.inventory(), {"master-1": file_set}, RUN, LAPTOP).phases()[2].steps
     assert step.act.values["relabel"] == ""  # type: ignore[union-attr]

@@ -1,4 +1,4 @@
-"""The plans that take a run back: what they refuse, in which order they go, and what every one of them must hold."""
+"""Plans for abort, rollback, finish and unlock: refusals, phase order and invariants."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
 
-BACK = "20261122t040000z-aaaa"
+UNDO_RUN = "20261122t040000z-aaaa"
 MASTERS = ("master-1", "master-2", "master-3")
 KEPT = f"{DATA}.kr-{RUN}"
 STARTED = ("claim.take", "stop.hold", "keep.copy", "commit.schedule", "start.lift")
@@ -45,7 +45,7 @@ def records(*steps: str, state: ActionState = ActionState.ENDED) -> dict[str, Se
     return {host: [ActionRecord(step, 1, state, 0) for step in steps] for host in MASTERS}
 
 
-def undone(
+def undo_target(
     *steps: str,
     kept: Mapping[str, str] | None = None,
     quorum: bool = False,
@@ -54,45 +54,45 @@ def undone(
     released: bool = False,
     paths: tuple[tuple[str, int], ...] = (),
 ) -> UndoTarget:
-    """The run RUN of three masters, of which those steps have begun everywhere."""
+    """Return a run on three masters in which ``steps`` have started on every master."""
     overrides = frozenset(("quorum-healthy",)) if quorum else frozenset[str]()
-    cluster, views = inventory(volumes=volumes), masters(quorum=quorum, resolving=resolving)
+    cluster, facts_by_host = inventory(volumes=volumes), masters(quorum=quorum, resolving=resolving)
     return UndoTarget(
-        plan=plan(cluster, views, overrides=overrides),
+        plan=plan(cluster, facts_by_host, overrides=overrides),
         inventory=cluster,
-        facts_by_host=views,
+        facts_by_host=facts_by_host,
         distro=KUBLR,
-        run=BACK,
+        run=UNDO_RUN,
         laptop=LAPTOP,
         records=records(*steps),
         leftovers={host: RunLeftovers((kept or {}).get(host, "whole"), paths, released) for host in MASTERS},
     )
 
 
-def names(phases: Sequence[Phase]) -> list[str]:
+def phase_names(phases: Sequence[Phase]) -> list[str]:
     return [phase.name.value for phase in phases]
 
 
 def phase_of(phases: Sequence[Phase], name: PhaseName) -> Phase:
-    (found,) = [phase for phase in phases if phase.name is name]
-    return found
+    (match,) = [phase for phase in phases if phase.name is name]
+    return match
 
 
-def values(phase: Phase, name: str) -> dict[str, dict[str, str | tuple[str, ...]]]:
-    """The values of the steps of that name, by host."""
+def step_values(phase: Phase, name: str) -> dict[str, dict[str, str | tuple[str, ...]]]:
+    """Return the script values of the steps called ``name``, by host."""
     return {step.host: step.act.values for step in phase.steps if step.name == name and isinstance(step.act, Script)}
 
 
 @pytest.mark.parametrize(
     ("kind", "phases"),
     [
-        ("abort", abort.plan_abort(undone("claim.take", "stop.hold"))),
-        ("rollback", rollback.plan_rollback(undone(*STARTED))),
-        ("finish", finish.plan_finish(undone("release.claim", released=True, paths=(("/old", 1),), quorum=True))),
+        ("abort", abort.plan_abort(undo_target("claim.take", "stop.hold"))),
+        ("rollback", rollback.plan_rollback(undo_target(*STARTED))),
+        ("finish", finish.plan_finish(undo_target("release.claim", released=True, paths=(("/old", 1),), quorum=True))),
     ],
 )
-def test_an_undo_is_complete_when_it_has_released_every_master(kind: PlanKind, phases: tuple[Phase, ...]) -> None:
-    made = plan().model_copy(update={"kind": kind, "phases": phases, "undoes": RUN, "snapshot": None})
+def test_undo_is_complete_when_every_master_is_released(kind: PlanKind, phases: tuple[Phase, ...]) -> None:
+    undo = plan().model_copy(update={"kind": kind, "phases": phases, "undoes": RUN, "snapshot": None})
     done = {
         host: [
             ActionRecord(step.name, 1, ActionState.ENDED, 0)
@@ -102,117 +102,119 @@ def test_an_undo_is_complete_when_it_has_released_every_master(kind: PlanKind, p
         ]
         for host in MASTERS
     }
-    assert is_released(made, done)
-    assert not is_released(made, done | {"master-2": done["master-2"][:1]})
-    assert is_released(made, done | {"master-2": []}), "a master that was replaced since has no markers"
-    assert "nothing was stopped" not in summarize_status(made, records("claim.take"), {}).sentence
+    assert is_released(undo, done)
+    assert not is_released(undo, done | {"master-2": done["master-2"][:1]})
+    assert is_released(undo, done | {"master-2": []}), "a master that was replaced since has no markers"
+    assert "nothing was stopped" not in summarize_status(undo, records("claim.take"), {}).sentence
 
 
 # --- Abort ----------------------------------------------------------------------------------------------
 
 
-def test_an_abort_before_the_stop_starts_nothing() -> None:
-    assert names(abort.plan_abort(undone("claim.take", "stage.push"))) == ["claim", "commit", "release"]
+def test_abort_before_stop_starts_nothing() -> None:
+    assert phase_names(abort.plan_abort(undo_target("claim.take", "stage.push"))) == ["claim", "commit", "release"]
 
 
-def test_an_abort_after_the_stop_starts_all_behind_the_barrier() -> None:
-    phases = abort.plan_abort(undone("claim.take", "stop.hold", "commit.schedule", quorum=True))
-    assert names(phases) == ["claim", "commit", "start", "api", "release"]
+def test_abort_after_stop_starts_all_masters_after_barrier() -> None:
+    phases = abort.plan_abort(undo_target("claim.take", "stop.hold", "commit.schedule", quorum=True))
+    assert phase_names(phases) == ["claim", "commit", "start", "api", "release"]
     commit, start = phase_of(phases, PhaseName.COMMIT), phase_of(phases, PhaseName.START)
     assert commit.barrier is not None
     assert start.barrier is not None
-    assert tuple(look.host for look in commit.barrier.looks) == MASTERS
+    assert tuple(query.host for query in commit.barrier.looks) == MASTERS
     assert (start.barrier.judge, start.barrier.expect) == (Judge.EQUAL, {"cluster_id": "cdf818194e3a8c32"})
-    assert {it["undone"] for it in values(start, "start.lift").values()} == {RUN}, "the hold is that of the run"
+    assert {values["undone"] for values in step_values(start, "start.lift").values()} == {RUN}, "RUN owns the hold"
 
 
-def test_an_abort_asks_no_quorum_of_a_cluster_that_had_none() -> None:
-    phases = abort.plan_abort(undone("stop.hold"))
+def test_abort_does_not_require_quorum_if_cluster_had_none() -> None:
+    phases = abort.plan_abort(undo_target("stop.hold"))
     barrier = phase_of(phases, PhaseName.START).barrier
     assert barrier is not None
     assert barrier.judge is Judge.EXIT
     assert PhaseName.API not in [phase.name for phase in phases]
 
 
-def test_an_abort_never_touches_the_old_data() -> None:
-    phases = abort.plan_abort(undone("stop.hold", "keep.copy", "commit.schedule"))
-    acts = [step.act for phase in phases for step in phase.steps]
-    files = {act.file for act in acts if isinstance(act, Script)}
+def test_abort_never_touches_old_data() -> None:
+    phases = abort.plan_abort(undo_target("stop.hold", "keep.copy", "commit.schedule"))
+    actions = [step.act for phase in phases for step in phase.steps]
+    files = {action.file for action in actions if isinstance(action, Script)}
     assert "commit/swap.sh" not in files
-    (removed,) = {it["paths"] for it in values(phases[-1], "release.unstage").values()}
+    (removed,) = {values["paths"] for values in step_values(phases[-1], "release.unstage").values()}
     assert removed == (f"/var/lib/orchestrator/{RUN}/snapshot.db",)
 
 
-def test_an_abort_takes_nothing_over_while_a_disk_is_not_mounted() -> None:
-    run = undone("stop.hold", "keep.copy")
+def test_abort_is_refused_while_disk_is_unmounted() -> None:
+    run = undo_target("stop.hold", "keep.copy")
     with pytest.raises(RefusedError, match=r"master-2: the old data has disappeared .* --without master-2"):
         abort.plan_abort(replace(run, leftovers={**run.leftovers, "master-2": RunLeftovers(is_missing=True)}))
 
 
-def test_an_abort_puts_the_data_back_where_the_run_had_found_it() -> None:
-    def sought(path: str) -> dict[str, HostFacts]:
-        views = masters().items()
+def test_abort_returns_data_to_original_member_path() -> None:
+    def facts_with_member_path(path: str) -> dict[str, HostFacts]:
+        facts_by_host = masters().items()
         return {
-            name: altered(it, config=replace(etcd_of(it), seeks_member=True, member_path=path)) for name, it in views
+            name: altered(facts, config=replace(etcd_of(facts), seeks_member=True, member_path=path))
+            for name, facts in facts_by_host
         }
 
-    made = plan(views=sought(f"{DATA}/etcd0/member"))
-    run = replace(
-        undone("stop.hold", "keep.copy"), plan=made, facts_by_host=with_member_paths(sought(f"{DATA}/member"), made)
-    )
-    put_back = values(phase_of(abort.plan_abort(run), PhaseName.COMMIT), "commit.putback")
-    assert {it["member"] for it in put_back.values()} == {f"{DATA}/etcd0/member"}
+    restore = plan(views=facts_with_member_path(f"{DATA}/etcd0/member"))
+    current_facts = with_member_paths(facts_with_member_path(f"{DATA}/member"), restore)
+    run = replace(undo_target("stop.hold", "keep.copy"), plan=restore, facts_by_host=current_facts)
+    put_back = step_values(phase_of(abort.plan_abort(run), PhaseName.COMMIT), "commit.putback")
+    assert {values["member"] for values in put_back.values()} == {f"{DATA}/etcd0/member"}
 
 
-@pytest.mark.parametrize(("quorum", "following"), [(True, "rollback"), (False, "resume")])
-def test_an_abort_after_a_start_is_refused(quorum: bool, following: str) -> None:
+@pytest.mark.parametrize(("quorum", "next_command"), [(True, "rollback"), (False, "resume")])
+def test_abort_after_start_is_refused(quorum: bool, next_command: str) -> None:
     with pytest.raises(RefusedError, match="is past its point of no return") as refused:
-        abort.plan_abort(undone(*STARTED, quorum=quorum))
-    assert refused.value.next_step == suggest_command(following, RUN)
+        abort.plan_abort(undo_target(*STARTED, quorum=quorum))
+    assert refused.value.next_step == suggest_command(next_command, RUN)
 
 
-def test_a_start_that_was_only_handed_over_has_not_begun() -> None:
-    waiting = replace(undone(), records=records("stop.hold", "start.lift", state=ActionState.WAITING))
-    assert names(abort.plan_abort(waiting)) == ["claim", "commit", "release"]
+def test_waiting_start_step_counts_as_not_started() -> None:
+    waiting = replace(undo_target(), records=records("stop.hold", "start.lift", state=ActionState.WAITING))
+    assert phase_names(abort.plan_abort(waiting)) == ["claim", "commit", "release"]
 
 
-@pytest.mark.parametrize("take_back", [abort.plan_abort, rollback.plan_rollback])
-def test_volumes_that_were_put_back_are_asked_for(take_back: Callable[[UndoTarget], tuple[Phase, ...]]) -> None:
-    steps = ("stop.hold", "volumes.pause", *(("start.lift",) if take_back is rollback.plan_rollback else ()))
-    phases = take_back(undone(*steps, volumes=Volumes.PAUSE))
+@pytest.mark.parametrize("plan_undo", [abort.plan_abort, rollback.plan_rollback])
+def test_undo_pauses_for_volumes_that_were_restored(plan_undo: Callable[[UndoTarget], tuple[Phase, ...]]) -> None:
+    steps = ("stop.hold", "volumes.pause", *(("start.lift",) if plan_undo is rollback.plan_rollback else ()))
+    phases = plan_undo(undo_target(*steps, volumes=Volumes.PAUSE))
     (pause,) = phase_of(phases, PhaseName.VOLUMES).steps
     assert isinstance(pause.act, Pause)
-    assert names(phases).index("commit") < names(phases).index("volumes") < names(phases).index("start")
+    assert (
+        phase_names(phases).index("commit") < phase_names(phases).index("volumes") < phase_names(phases).index("start")
+    )
 
 
 # --- Rollback -------------------------------------------------------------------------------------------
 
 
-def test_a_rollback_in_its_order() -> None:
-    phases = rollback.plan_rollback(undone(*STARTED))
-    assert names(phases) == ["claim", "stop", "down", "keep", "commit", "start", "api", "workers", "release"]
+def test_rollback_phase_order() -> None:
+    phases = rollback.plan_rollback(undo_target(*STARTED))
+    assert phase_names(phases) == ["claim", "stop", "down", "keep", "commit", "start", "api", "workers", "release"]
     for name in (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT, PhaseName.START):
         barrier = phase_of(phases, name).barrier
         assert barrier is not None
-        assert tuple(look.host for look in barrier.looks) == MASTERS * (2 if name is PhaseName.COMMIT else 1)
+        assert tuple(query.host for query in barrier.looks) == MASTERS * (2 if name is PhaseName.COMMIT else 1)
     for name in (PhaseName.KEEP, PhaseName.COMMIT):
         requires = phase_of(phases, name).requires
         assert requires is not None
-        assert {look.call.values["run"] for look in requires.looks if isinstance(look.call, Script)} == {BACK}
+        assert {query.call.values["run"] for query in requires.looks if isinstance(query.call, Script)} == {UNDO_RUN}
 
 
-def test_a_rollback_puts_the_kept_data_back_and_keeps_what_is_there() -> None:
-    swap = values(phase_of(rollback.plan_rollback(undone(*STARTED)), PhaseName.COMMIT), "commit.swap")
-    paths = {"data": DATA, "member": f"{DATA}/member", "kept": KEPT, "aside": f"{DATA}.kr-{BACK}", "undone": RUN}
-    assert all(it == paths | {"wal": "", "kept_wal": "", "aside_wal": ""} for it in swap.values())
+def test_rollback_swaps_in_old_data_and_keeps_current_data() -> None:
+    swap = step_values(phase_of(rollback.plan_rollback(undo_target(*STARTED)), PhaseName.COMMIT), "commit.swap")
+    paths = {"data": DATA, "member": f"{DATA}/member", "kept": KEPT, "aside": f"{DATA}.kr-{UNDO_RUN}", "undone": RUN}
+    assert all(values == paths | {"wal": "", "kept_wal": "", "aside_wal": ""} for values in swap.values())
     assert set(swap) == set(MASTERS)
 
 
 @pytest.mark.parametrize(
     ("policy", "how"), [(Restart.SERVICES, "pods"), (Restart.PODS, "pods"), (Restart.REBOOT, "reboot")]
 )
-def test_a_rollback_ends_every_container_because_it_cannot_bump(policy: Restart, how: str) -> None:
-    target = undone(*STARTED)
+def test_rollback_restarts_all_containers_because_it_cannot_bump(policy: Restart, how: str) -> None:
+    target = undo_target(*STARTED)
     manual = target.plan.model_copy(update={"strategy": "manual"})
     target = replace(target, plan=manual, inventory=target.inventory.with_restart(policy), distro=KUBEADM)
     steps = phase_of(rollback.plan_rollback(target), PhaseName.WORKERS).steps
@@ -222,49 +224,49 @@ def test_a_rollback_ends_every_container_because_it_cannot_bump(policy: Restart,
     assert isinstance(probe.looks[0].call, Script)
     assert probe.looks[0].call.values["how"] == how
     assert any(
-        "without a bump: this run ends every container" in text for text in describe_undo_loss("rollback", target)
+        "without a bump: this run restarts every container" in text for text in describe_undo_loss("rollback", target)
     )
 
 
-def test_a_master_without_old_data_waits_for_the_quorum_of_the_others() -> None:
-    without = undone(*STARTED, kept={"master-2": "none"})
-    phases = rollback.plan_rollback(without)
+def test_master_without_old_data_waits_for_quorum_of_others() -> None:
+    target = undo_target(*STARTED, kept={"master-2": "none"})
+    phases = rollback.plan_rollback(target)
     start, api = phase_of(phases, PhaseName.START), phase_of(phases, PhaseName.API)
     assert start.barrier is not None
     assert api.barrier is not None
     assert (
-        {look.host for look in start.barrier.looks} == {step.host for step in start.steps} == {"master-1", "master-3"}
+        {query.host for query in start.barrier.looks} == {step.host for step in start.steps} == {"master-1", "master-3"}
     )
     assert {step.host for step in api.steps} == {"master-2"}
-    assert {look.host for look in api.barrier.looks} == {"master-1", "master-3"}
+    assert {query.host for query in api.barrier.looks} == {"master-1", "master-3"}
     assert any(
         "master-2" in text and "rejoins only with `orchestrator join`" in text
-        for text in describe_undo_loss("rollback", without)
+        for text in describe_undo_loss("rollback", target)
     )
 
 
-def test_no_rollback_to_less_than_a_quorum() -> None:
+def test_rollback_is_refused_without_quorum_of_old_data() -> None:
     with pytest.raises(RefusedError, match="master-1, master-2: the other masters are not a quorum"):
-        rollback.plan_rollback(undone(*STARTED, kept={"master-1": "none", "master-2": "none"}))
+        rollback.plan_rollback(undo_target(*STARTED, kept={"master-1": "none", "master-2": "none"}))
 
 
-def test_no_rollback_without_the_kept_data() -> None:
+def test_rollback_is_refused_if_old_data_is_missing() -> None:
     with pytest.raises(RefusedError, match=f"master-3: .* is missing from {KEPT}"):
-        rollback.plan_rollback(undone(*STARTED, kept={"master-3": ""}))
+        rollback.plan_rollback(undo_target(*STARTED, kept={"master-3": ""}))
 
 
-def test_no_rollback_of_what_has_started_nothing() -> None:
+def test_rollback_before_start_suggests_abort() -> None:
     with pytest.raises(RefusedError) as refused:
-        rollback.plan_rollback(undone("claim.take", "stop.hold"))
+        rollback.plan_rollback(undo_target("claim.take", "stop.hold"))
     assert refused.value.next_step == suggest_command("abort", RUN)
 
 
 @pytest.mark.parametrize(("quorum", "removed"), [(True, 3), (False, 0)])
-def test_lines_in_hosts_files_stay_where_the_restore_would_leave_them(quorum: bool, removed: bool) -> None:
-    release = rollback.plan_rollback(undone(*STARTED, quorum=quorum, resolving=False))[-1]
-    lines = values(release, "release.hosts")
+def test_rollback_keeps_hosts_entries_if_restore_would(quorum: bool, removed: bool) -> None:
+    release = rollback.plan_rollback(undo_target(*STARTED, quorum=quorum, resolving=False))[-1]
+    lines = step_values(release, "release.hosts")
     assert len(lines) == removed
-    assert all(it == {"hosts": "/etc/hosts", "undone": RUN} for it in lines.values())
+    assert all(values == {"hosts": "/etc/hosts", "undone": RUN} for values in lines.values())
 
 
 # --- Finish and unlock ----------------------------------------------------------------------------------
@@ -272,9 +274,9 @@ def test_lines_in_hosts_files_stay_where_the_restore_would_leave_them(quorum: bo
 PATHS = ((f"/var/lib/orchestrator/{RUN}/snapshot.db", 400 << 20), (KEPT, 520 << 20))
 
 
-def test_a_finish_proves_again_and_names_each_path_with_its_size() -> None:
-    phases = finish.plan_finish(undone("release.claim", released=True, paths=PATHS, quorum=True))
-    assert names(phases) == ["claim", "start", "release"]
+def test_finish_repeats_proof_and_lists_paths_with_sizes() -> None:
+    phases = finish.plan_finish(undo_target("release.claim", released=True, paths=PATHS, quorum=True))
+    assert phase_names(phases) == ["claim", "start", "release"]
     proof = phase_of(phases, PhaseName.START).barrier
     assert proof is not None
     assert (proof.judge, proof.expect) == (Judge.EQUAL, {}), "a restored cluster may have a new id"
@@ -284,114 +286,116 @@ def test_a_finish_proves_again_and_names_each_path_with_its_size() -> None:
         f"delete {KEPT} (520.0 MiB)",
         "release the host",
     ]
-    unkept = values(phases[-1], "release.unkeep")["master-1"]
+    unkept = step_values(phases[-1], "release.unkeep")["master-1"]
     assert unkept == {"member": f"{DATA}/member", "kept": KEPT, "undone": RUN, "kept_wal": ""}
 
 
 @pytest.mark.parametrize(("kept", "removed"), [("whole", []), ("", [f"delete /wal/.kr-{RUN} (1.0 MiB)"])])
-def test_a_log_that_lies_apart_goes_with_its_data_or_alone(kept: str, removed: list[str]) -> None:
-    """Alone where the run was a rollback: it has kept no old data, but set aside what the restore had brought."""
-    found = undone("release.claim", released=True, quorum=True, kept=dict.fromkeys(MASTERS, kept))
+def test_separate_wal_is_deleted_with_old_data_or_by_its_own_step(kept: str, removed: list[str]) -> None:
+    """After a rollback, the WAL gets its own step: that run kept no old data, but set the restored data aside."""
+    target = undo_target("release.claim", released=True, quorum=True, kept=dict.fromkeys(MASTERS, kept))
     paths = ((f"/wal/.kr-{RUN}", 1 << 20), (f"/var/lib/orchestrator/{RUN}/snapshot.db", 1 << 20))
-    views = {
-        name: altered(view, config=replace(view.member.config, wal_dir="/wal"))
-        for name, view in found.facts_by_host.items()
-        if view.member.config
+    facts_by_host = {
+        name: altered(facts, config=replace(facts.member.config, wal_dir="/wal"))
+        for name, facts in target.facts_by_host.items()
+        if facts.member.config
     }
-    left = {host: RunLeftovers(kept, paths, released=True) for host in MASTERS}
-    phases = finish.plan_finish(replace(found, facts_by_host=views, leftovers=left))
+    leftovers = {host: RunLeftovers(kept, paths, released=True) for host in MASTERS}
+    phases = finish.plan_finish(replace(target, facts_by_host=facts_by_host, leftovers=leftovers))
     titles = [step.title for step in phases[-1].steps if step.host == "master-1"]
     assert [title for title in titles if "/wal" in title] == removed
 
 
-def test_no_finish_of_an_open_run() -> None:
+def test_finish_of_open_run_is_refused() -> None:
     with pytest.raises(RefusedError, match="is still open") as refused:
-        finish.plan_finish(undone("workers.restart", paths=PATHS))
+        finish.plan_finish(undo_target("workers.restart", paths=PATHS))
     assert refused.value.next_step == suggest_command("resume", RUN)
 
 
-def test_nothing_to_finish() -> None:
+def test_finish_is_refused_if_nothing_is_left() -> None:
     with pytest.raises(RefusedError, match="nothing left to delete"):
-        finish.plan_finish(undone(released=True))
+        finish.plan_finish(undo_target(released=True))
 
 
 CLAIM = Claim(RUN, "1-a1b2", "bob@desk", "2026-11-22T03:10:07Z", silent_s=120)
 
 
-def test_unlocking_takes_over_only_what_the_run_holds() -> None:
-    phases = unlock.plan_unlock(replace(undone("claim.take"), claims={"master-2": CLAIM}))
-    assert names(phases) == ["claim", "release"]
+def test_unlock_affects_only_masters_claimed_by_run() -> None:
+    phases = unlock.plan_unlock(replace(undo_target("claim.take"), claims={"master-2": CLAIM}))
+    assert phase_names(phases) == ["claim", "release"]
     assert {step.host for phase in phases for step in phase.steps} == {"master-2"}
-    assert values(phases[-1], "release.unstage") == {
+    assert step_values(phases[-1], "release.unstage") == {
         "master-2": {"undone": RUN, "paths": (f"/var/lib/orchestrator/{RUN}/snapshot.db",)}
     }
 
 
-def of_reinit(distro: Distro, **etcd: str) -> UndoTarget:
-    """A join of master-2 that was left once its services were stopped; ``etcd`` is of its configuration."""
-    made = undone("stop.hold", "commit.join", quorum=True)
-    views = {
-        name: altered(view, config=replace(view.member.config, **etcd))  # type: ignore[arg-type]
-        for name, view in made.facts_by_host.items()
-        if view.member.config
+def interrupted_join(distro: Distro, **etcd: str) -> UndoTarget:
+    """Return a join of master-2 that was interrupted after the stop; ``etcd`` overrides its etcd configuration."""
+    target = undo_target("stop.hold", "commit.join", quorum=True)
+    facts_by_host = {
+        name: altered(facts, config=replace(facts.member.config, **etcd))  # type: ignore[arg-type]
+        for name, facts in target.facts_by_host.items()
+        if facts.member.config
     }
-    phases = JoinPlanner(made.inventory, views, distro, RUN, LAPTOP, "master-2").phases()
-    joined = made.plan.model_copy(update={"kind": "join", "phases": phases})
-    return replace(made, plan=joined, facts_by_host=views, distro=distro, claims=dict.fromkeys(MASTERS, CLAIM))
+    phases = JoinPlanner(target.inventory, facts_by_host, distro, RUN, LAPTOP, "master-2").phases()
+    join_plan = target.plan.model_copy(update={"kind": "join", "phases": phases})
+    return replace(
+        target, plan=join_plan, facts_by_host=facts_by_host, distro=distro, claims=dict.fromkeys(MASTERS, CLAIM)
+    )
 
 
-def test_unlocking_a_reinit_removes_what_it_has_made_and_keeps_the_old_data() -> None:
-    release = unlock.plan_unlock(of_reinit(KUBEADM, wal_dir="/wal"))[-1]
+def test_unlock_of_join_removes_its_files_and_keeps_old_data() -> None:
+    release = unlock.plan_unlock(interrupted_join(KUBEADM, wal_dir="/wal"))[-1]
     assert [step.id for step in release.steps] == [
         "release.host/master-1",
         "release.unjoin/master-2",
         "release.host/master-2",
         "release.host/master-3",
     ]
-    log, folder = f"/wal/.kr-{RUN}.staged", f"/var/lib/orchestrator/{RUN}"
-    made = (log, f"{log}.tmp", f"{DATA}/kr-{RUN}:0", f"{folder}/etcd", f"{folder}/etcd.part")
-    assert values(release, "release.unjoin") == {"master-2": {"undone": RUN, "paths": made}}
+    staged_wal, run_dir = f"/wal/.kr-{RUN}.staged", f"/var/lib/orchestrator/{RUN}"
+    created = (staged_wal, f"{staged_wal}.tmp", f"{DATA}/kr-{RUN}:0", f"{run_dir}/etcd", f"{run_dir}/etcd.part")
+    assert step_values(release, "release.unjoin") == {"master-2": {"undone": RUN, "paths": created}}
 
 
-def test_a_program_of_the_hosts_own_and_a_log_within_the_data_are_left() -> None:
-    release = unlock.plan_unlock(of_reinit(KUBEADM, program="/usr/bin/etcd"))[-1]
-    assert values(release, "release.unjoin") == {"master-2": {"undone": RUN, "paths": (f"{DATA}/kr-{RUN}:0",)}}
+def test_unlock_of_join_keeps_host_binary_and_embedded_wal() -> None:
+    release = unlock.plan_unlock(interrupted_join(KUBEADM, program="/usr/bin/etcd"))[-1]
+    assert step_values(release, "release.unjoin") == {"master-2": {"undone": RUN, "paths": (f"{DATA}/kr-{RUN}:0",)}}
 
 
-def test_an_agent_has_made_what_it_has_made() -> None:
-    release = unlock.plan_unlock(of_reinit(KUBLR))[-1]
+def test_unlock_of_aided_join_removes_nothing() -> None:
+    release = unlock.plan_unlock(interrupted_join(KUBLR))[-1]
     assert {step.name for step in release.steps} == {"release.host"}
 
 
 @pytest.mark.parametrize("steps", [("stop.hold",), ("stop.hold", "start.lift")])
-def test_what_has_stopped_services_is_not_unlocked(steps: tuple[str, ...]) -> None:
+def test_unlock_is_refused_after_stop_has_started(steps: tuple[str, ...]) -> None:
     with pytest.raises(RefusedError, match="has begun to stop") as refused:
-        unlock.plan_unlock(undone(*steps))
+        unlock.plan_unlock(undo_target(*steps))
     assert refused.value.next_step == suggest_command("resume", RUN)
 
 
-def test_what_holds_services_down_is_not_unlocked() -> None:
+def test_unlock_is_refused_while_services_are_held() -> None:
     with pytest.raises(RefusedError):
-        unlock.plan_unlock(replace(undone("claim.take"), claims={"master-1": CLAIM}, holds={"master-1": RUN}))
+        unlock.plan_unlock(replace(undo_target("claim.take"), claims={"master-1": CLAIM}, holds={"master-1": RUN}))
 
 
-def test_nothing_to_unlock() -> None:
+def test_unlock_is_refused_without_claims() -> None:
     with pytest.raises(RefusedError, match="holds no master"):
-        unlock.plan_unlock(undone("claim.take"))
+        unlock.plan_unlock(undo_target("claim.take"))
 
 
-# --- What every undo must hold --------------------------------------------------------------------------
+# --- Invariants -----------------------------------------------------------------------------------------
 
-ALL = {
-    "abort": abort.plan_abort(undone("stop.hold", "commit.schedule", "volumes.pause", quorum=True)),
-    "rollback": rollback.plan_rollback(undone(*STARTED, kept={"master-2": "none"})),
-    "finish": finish.plan_finish(undone(released=True, paths=PATHS)),
-    "unlock": unlock.plan_unlock(replace(undone(), claims=dict.fromkeys(MASTERS, CLAIM))),
+UNDO_PHASES = {
+    "abort": abort.plan_abort(undo_target("stop.hold", "commit.schedule", "volumes.pause", quorum=True)),
+    "rollback": rollback.plan_rollback(undo_target(*STARTED, kept={"master-2": "none"})),
+    "finish": finish.plan_finish(undo_target(released=True, paths=PATHS)),
+    "unlock": unlock.plan_unlock(replace(undo_target(), claims=dict.fromkeys(MASTERS, CLAIM))),
 }
 
 
-@pytest.mark.parametrize("phases", ALL.values(), ids=ALL)
-def test_steps_have_their_own_ids_and_scripts_their_texts(phases: tuple[Phase, ...]) -> None:
+@pytest.mark.parametrize("phases", UNDO_PHASES.values(), ids=UNDO_PHASES)
+def test_steps_are_unique_rerunnable_and_use_known_scripts(phases: tuple[Phase, ...]) -> None:
     steps = [step for phase in phases for step in phase.steps]
     assert len({step.id for step in steps}) == len(steps)
     for step in steps:
@@ -401,106 +405,119 @@ def test_steps_have_their_own_ids_and_scripts_their_texts(phases: tuple[Phase, .
 
 
 @pytest.mark.parametrize("kind", ["abort", "rollback", "unlock"])
-def test_the_claim_is_taken_over_and_never_given_back_half_way(kind: str) -> None:
-    claim, release = ALL[kind][0], ALL[kind][-1]
-    assert {it["undone"] for it in values(claim, "claim.take").values()} == {RUN}
+def test_undo_takes_over_claim_and_releases_it_last(kind: str) -> None:
+    claim, release = UNDO_PHASES[kind][0], UNDO_PHASES[kind][-1]
+    assert {values["undone"] for values in step_values(claim, "claim.take").values()} == {RUN}
     assert "release.claim" not in {step.name for step in release.steps}
     assert release.steps[-1].name == "release.host"
 
 
-def test_a_finish_takes_no_claim_over() -> None:
-    assert all(it == {"laptop": LAPTOP, "undone": ""} for it in values(ALL["finish"][0], "claim.take").values())
-
-
-# --- A master that is left out --------------------------------------------------------------------------
-
-
-def without(made: UndoTarget, *names: str, **changes: object) -> UndoTarget:
-    """The same run, in which those masters are left out. ``changes`` are about what is seen of them."""
-    views = {name: altered(view, **changes) if name in names else view for name, view in made.facts_by_host.items()}
-    return replace(
-        made, inventory=made.inventory.leave_out(names), plan=leave_out(made.plan, names), facts_by_host=views
+def test_finish_takes_over_no_claim() -> None:
+    assert all(
+        values == {"laptop": LAPTOP, "undone": ""}
+        for values in step_values(UNDO_PHASES["finish"][0], "claim.take").values()
     )
 
 
-def test_a_rollback_needs_a_quorum_of_old_data_among_those_that_are_left() -> None:
-    whole = without(undone(*STARTED), "master-2", members_on_disk=())
-    assert "master-2" not in {step.host for phase in rollback.plan_rollback(whole) for step in phase.steps}
-    assert describe_undo_loss("rollback", whole)[-1].startswith("master-2 is left out: never start it on its old disk")
+# --- Left-out masters -----------------------------------------------------------------------------------
+
+
+def without(target: UndoTarget, *hosts: str, **changes: object) -> UndoTarget:
+    """Return ``target`` with ``hosts`` left out, and with ``changes`` applied to their facts."""
+    facts_by_host = {
+        name: altered(facts, **changes) if name in hosts else facts for name, facts in target.facts_by_host.items()
+    }
+    return replace(
+        target,
+        inventory=target.inventory.leave_out(hosts),
+        plan=leave_out(target.plan, hosts),
+        facts_by_host=facts_by_host,
+    )
+
+
+def test_rollback_needs_quorum_of_old_data_among_remaining_masters() -> None:
+    target = without(undo_target(*STARTED), "master-2", members_on_disk=())
+    assert "master-2" not in {step.host for phase in rollback.plan_rollback(target) for step in phase.steps}
+    assert describe_undo_loss("rollback", target)[-1].startswith("master-2 is left out: never start it on its old disk")
     with pytest.raises(RefusedError, match="no old data on master-1, master-2: the other masters are not a quorum"):
-        rollback.plan_rollback(without(undone(*STARTED, kept={"master-1": "none"}), "master-2", members_on_disk=()))
+        rollback.plan_rollback(
+            without(undo_target(*STARTED, kept={"master-1": "none"}), "master-2", members_on_disk=())
+        )
 
 
 @pytest.mark.parametrize("kind", ["abort", "rollback"])
-def test_too_few_masters_for_a_quorum_are_freed_without_waiting_for_one(kind: PlanKind) -> None:
-    made = without(
-        undone(*(STARTED if kind == "rollback" else STARTED[:-1])), "master-2", "master-3", members_on_disk=()
+def test_undo_on_minority_does_not_wait_for_quorum(kind: PlanKind) -> None:
+    target = without(
+        undo_target(*(STARTED if kind == "rollback" else STARTED[:-1])), "master-2", "master-3", members_on_disk=()
     )
-    phases = rollback.plan_rollback(made) if kind == "rollback" else abort.plan_abort(made)
-    fit = drop_waits_without_quorum(kind, made.inventory, phases)
+    phases = rollback.plan_rollback(target) if kind == "rollback" else abort.plan_abort(target)
+    trimmed = drop_waits_without_quorum(kind, target.inventory, phases)
     assert drop_waits_without_quorum(kind, inventory(), phases) == phases
-    judges = {phase.barrier.judge for phase in fit if phase.barrier}
+    judges = {phase.barrier.judge for phase in trimmed if phase.barrier}
     assert Judge.EQUAL not in judges
-    assert not [step for phase in fit if phase.name is PhaseName.WORKERS for step in phase.steps]
-    ended = made.plan.model_copy(
-        update={"kind": kind, "undoes": RUN, "phases": fit, "snapshot": None, "snapshot_path": ""}
+    assert not [step for phase in trimmed if phase.name is PhaseName.WORKERS for step in phase.steps]
+    undo = target.plan.model_copy(
+        update={"kind": kind, "undoes": RUN, "phases": trimmed, "snapshot": None, "snapshot_path": ""}
     )
-    lines = dict(result_lines(ended, RunResult(), 60.0, "prod-1.yml"))
+    lines = dict(result_lines(undo, RunResult(), 60.0, "prod-1.yml"))
     assert "too few masters are left for a quorum" in lines["result"]
     assert lines["next"] == "orchestrator check -i prod-1.yml --without master-2 --without master-3"
 
 
 @pytest.mark.parametrize(
-    ("take_back", "steps"),
+    ("plan_undo", "steps"),
     [(rollback.plan_rollback, STARTED), (abort.plan_abort, STARTED[:-1])],
     ids=["rollback", "abort"],
 )
-def test_no_old_data_is_started_beside_one_left_out_that_has_come_back(
-    take_back: Callable[[UndoTarget], object], steps: Sequence[str]
+def test_undo_is_refused_if_left_out_master_has_data_again(
+    plan_undo: Callable[[UndoTarget], object], steps: Sequence[str]
 ) -> None:
-    """It may have rejoined the restored cluster, whose id may be the old one: its member would spoil the old data."""
-    assert take_back(without(undone(*steps), "master-2", members_on_disk=(), live=None))
+    """The master may have joined the restored cluster, which may have the old id, and would corrupt the old data."""
+    assert plan_undo(without(undo_target(*steps), "master-2", members_on_disk=(), live=None))
     live = LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)
-    for seen in ({"live": live}, {"live": None, "members_on_disk": (f"{DATA}/member",)}):
+    for changes in ({"live": live}, {"live": None, "members_on_disk": (f"{DATA}/member",)}):
         with pytest.raises(RefusedError, match="master-2 was left out, but has etcd data again"):
-            take_back(without(undone(*steps), "master-2", **seen))
+            plan_undo(without(undo_target(*steps), "master-2", **changes))
 
 
-def test_a_run_is_not_finished_before_the_one_left_out_is_a_member_again() -> None:
-    made = undone(*STARTED, quorum=True, released=True, paths=((KEPT, 1),))
-    assert finish.plan_finish(without(made, "master-2"))
+def test_finish_is_refused_until_left_out_master_rejoins() -> None:
+    target = undo_target(*STARTED, quorum=True, released=True, paths=((KEPT, 1),))
+    assert finish.plan_finish(without(target, "master-2"))
     for live in (None, LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)):
         with pytest.raises(RefusedError, match="master-2 was left out, and has not rejoined the restored cluster"):
-            finish.plan_finish(without(made, "master-2", live=live))
+            finish.plan_finish(without(target, "master-2", live=live))
 
 
-def test_what_an_undo_costs() -> None:
-    made = undone(*STARTED)
+def test_undo_estimates() -> None:
+    target = undo_target(*STARTED)
     restore = plan().estimate
-    assert estimate_undo("rollback", made).upload_bytes == 0
-    assert restore.outage_s <= estimate_undo("rollback", made).total_s < restore.total_s
-    assert estimate_undo("abort", replace(made, holds={"master-1": RUN})).outage_s > 0
-    assert estimate_undo("unlock", made).outage_s == 0
+    assert estimate_undo("rollback", target).upload_bytes == 0
+    assert restore.outage_s <= estimate_undo("rollback", target).total_s < restore.total_s
+    assert estimate_undo("abort", replace(target, holds={"master-1": RUN})).outage_s > 0
+    assert estimate_undo("unlock", target).outage_s == 0
 
 
-# --- The proof that members agree -----------------------------------------------------------------------
+# --- Agreement between members --------------------------------------------------------------------------
 
 
 def hash_kv(revision: int, value: int = 42, compacted: int = 7) -> HashKv:
     return HashKv.model_validate({"header": {"revision": revision}, "compact_revision": compacted, "hash": value})
 
 
-def answers_of(*hashes: HashKv, **values: object) -> AgreementOutput:
-    return replace(AgreementOutput(hashes, "cdf8", healthy=True), **values)  # type: ignore[arg-type]
+def agreement_output(*hashes: HashKv, **changes: object) -> AgreementOutput:
+    return replace(AgreementOutput(hashes, "cdf8", healthy=True), **changes)  # type: ignore[arg-type]
 
 
 FILE = "65024 11 1700000000.5 64000 /mnt/master-pd/etcd/member/wal/0.wal"
 OTHER = "65024 99 1800000000.5 64000 /mnt/master-pd/etcd/member/wal/0.wal"
 
 
-def test_members_that_agree_at_a_round_revision() -> None:
-    shown = {"a": answers_of(hash_kv(2013, 1), hash_kv(2000)), "b": answers_of(hash_kv(2014, 2), hash_kv(2000))}
-    verdict = judge_equal(shown, {"cluster_id": "cdf8"})
+def test_members_agree_at_round_revision() -> None:
+    outputs = {
+        "a": agreement_output(hash_kv(2013, 1), hash_kv(2000)),
+        "b": agreement_output(hash_kv(2014, 2), hash_kv(2000)),
+    }
+    verdict = judge_equal(outputs, {"cluster_id": "cdf8"})
     assert verdict.answer is ProbeAnswer.YES
     assert verdict.proof and verdict.proof.as_texts() == {
         "cluster_id": "cdf8",
@@ -513,31 +530,38 @@ def test_members_that_agree_at_a_round_revision() -> None:
 @pytest.mark.parametrize(
     ("other", "answer", "reason"),
     [
-        (answers_of(), ProbeAnswer.NO, "no answer on the peer port yet"),
-        (answers_of(hash_kv(2000), healthy=False), ProbeAnswer.NO, "no quorum yet"),
-        (answers_of(hash_kv(2000), armed="restore.db"), ProbeAnswer.NO, "restore.db is still in the data volume"),
-        (answers_of(hash_kv(2000, 43)), ProbeAnswer.NO, "its HashKV at revision 2000 is 43"),
-        (answers_of(hash_kv(2000, 42, compacted=9)), ProbeAnswer.NO, "not yet at the others' revision"),
-        (answers_of(hash_kv(1900)), ProbeAnswer.NO, "not yet at the others' revision"),
+        (agreement_output(), ProbeAnswer.NO, "no answer on the peer port yet"),
+        (agreement_output(hash_kv(2000), healthy=False), ProbeAnswer.NO, "no quorum yet"),
+        (agreement_output(hash_kv(2000), armed="restore.db"), ProbeAnswer.NO, "restore.db is still in the data volume"),
+        (agreement_output(hash_kv(2000, 43)), ProbeAnswer.NO, "its HashKV at revision 2000 is 43"),
+        (agreement_output(hash_kv(2000, 42, compacted=9)), ProbeAnswer.NO, "not yet at the others' revision"),
+        (agreement_output(hash_kv(1900)), ProbeAnswer.NO, "not yet at the others' revision"),
         (
-            answers_of(hash_kv(2000), cluster_id="beef"),
+            agreement_output(hash_kv(2000), cluster_id="beef"),
             ProbeAnswer.WRONG,
             "its cluster id is beef, but the old one was cdf8",
         ),
-        (answers_of(hash_kv(2000), files=OTHER, returned=FILE), ProbeAnswer.WRONG, "it does not run on the files that"),
+        (
+            agreement_output(hash_kv(2000), files=OTHER, returned=FILE),
+            ProbeAnswer.WRONG,
+            "it does not run on the files that",
+        ),
     ],
 )
-def test_members_that_do_not(other: AgreementOutput, answer: ProbeAnswer, reason: str) -> None:
-    verdict = judge_equal({"a": answers_of(hash_kv(2000)), "b": other}, {"cluster_id": "cdf8"})
+def test_disagreeing_member_is_reported(other: AgreementOutput, answer: ProbeAnswer, reason: str) -> None:
+    verdict = judge_equal({"a": agreement_output(hash_kv(2000)), "b": other}, {"cluster_id": "cdf8"})
     assert verdict.answer is answer
     assert verdict.reasons["b"].startswith(reason)
 
 
-def test_two_clusters_are_never_one() -> None:
-    shown = {"a": answers_of(hash_kv(2000)), "b": answers_of(hash_kv(2000), cluster_id="beef")}
-    assert judge_equal(shown, {}).answer is ProbeAnswer.WRONG
+def test_different_cluster_ids_are_wrong() -> None:
+    outputs = {"a": agreement_output(hash_kv(2000)), "b": agreement_output(hash_kv(2000), cluster_id="beef")}
+    assert judge_equal(outputs, {}).answer is ProbeAnswer.WRONG
 
 
-def test_a_member_on_the_files_that_were_put_back() -> None:
-    returned = answers_of(hash_kv(2000), files=f"{FILE}\n{OTHER}", returned=FILE)
-    assert judge_equal({"a": returned, "b": answers_of(hash_kv(2000), returned="none")}, {}).answer is ProbeAnswer.YES
+def test_member_on_rolled_back_files_is_accepted() -> None:
+    returned = agreement_output(hash_kv(2000), files=f"{FILE}\n{OTHER}", returned=FILE)
+    assert (
+        judge_equal({"a": returned, "b": agreement_output(hash_kv(2000), returned="none")}, {}).answer
+        is ProbeAnswer.YES
+    )

@@ -1,4 +1,4 @@
-"""Whether the API servers serve the restored cluster: the judge, and the words for it."""
+"""The check that the API servers serve the restored cluster, and its report."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.screens import Printed
 
-R = builders.REVISION
+REVISION = builders.REVISION
 HOSTS = ("master-1", "master-2", "master-3")
 NODES = dict.fromkeys((*HOSTS, "worker-1", "worker-2"), "Ready")
 COUNTS = {"configmaps": 60, "deployments": 3, "widgets.example.com": 2, "pods": 40, "masterleases": 3, "odd": 1}
-LEADERS: dict[str, int | None] = {"kube-controller-manager": R + 50, "kube-scheduler": R + 51}
+LEADERS: dict[str, int | None] = {"kube-controller-manager": REVISION + 50, "kube-scheduler": REVISION + 51}
 NO_NODES = '{"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []}\n200'
-PROOF = Proof("1", R, 2)
+PROOF = Proof("1", REVISION, 2)
 
 
 def plan() -> Plan:
@@ -42,47 +42,47 @@ def plan() -> Plan:
     return builders.plan().model_copy(update={"cost": Cost(counts=rows)})
 
 
-def answer(host: str, **changed: object) -> ApiServerResponses:
+def api_responses(host: str, **changed: object) -> ApiServerResponses:
     counts = {"/configmaps": 60, "apps/deployments": 3, "example.com/widgets": 2}
-    well = ApiServerResponses(
+    healthy = ApiServerResponses(
         host=host, readyz="ok", counts=dict(counts), renewed=tuple(NODES), nodes=dict(NODES), leaders=dict(LEADERS)
     )
-    return well.model_copy(update=changed)
+    return healthy.model_copy(update=changed)
 
 
-def judged(
+def check_api(
     first: Mapping[str, object], others: Mapping[str, object] | None = None, *, now: int | None = None
 ) -> ApiCheckResult:
-    """What is found if the first API server answers like ``first`` and the others like ``others``."""
-    answers = [answer(HOSTS[0], **first), *(answer(host, **(others or {})) for host in HOSTS[1:])]
+    """Check a cluster in which ``first`` overrides the first API server's responses and ``others`` the rest."""
+    responses = [api_responses(HOSTS[0], **first), *(api_responses(host, **(others or {})) for host in HOSTS[1:])]
     evidence = None
     if now is not None:
         row = ResourceEvidence(resource="configmaps", before=None, snapshot=60, now=now)
-        evidence = Evidence(revision=R, snapshot_keys=1, resources=(row,))
-    return judge_api_servers(plan(), answers, PROOF, evidence)
+        evidence = Evidence(revision=REVISION, snapshot_keys=1, resources=(row,))
+    return judge_api_servers(plan(), responses, PROOF, evidence)
 
 
-def faults(found: ApiCheckResult) -> list[str]:
-    return [str(failure) for failure in found.failures]
+def failure_messages(result: ApiCheckResult) -> list[str]:
+    return [str(failure) for failure in result.failures]
 
 
 def counts(number: int | None) -> dict[str, object]:
     return {"counts": {"/configmaps": number, "apps/deployments": 3, "example.com/widgets": 2}}
 
 
-# --- The judge ----------------------------------------------------------------------------------------
+# --- Verdict ------------------------------------------------------------------------------------------
 
 
-def test_all_is_well() -> None:
-    found = judged({})
-    assert found.failures == ()
-    assert api_error(found) is None
-    assert (found.counted, found.uncounted) == (3, ("odd",))
+def test_healthy_cluster_passes() -> None:
+    result = check_api({})
+    assert result.failures == ()
+    assert api_error(result) is None
+    assert (result.counted, result.uncounted) == (3, ("odd",))
 
 
-IDLE = {"leaders": LEADERS | {"kube-scheduler": R - 1}}
-LOST = {"nodes": NODES | {"worker-2": "NotReady"}, "renewed": tuple(NODES)[:-1]}
-MUTE = {"renewed": tuple(NODES)[:-1]}
+IDLE_SCHEDULER = {"leaders": LEADERS | {"kube-scheduler": REVISION - 1}}
+NODE_DOWN = {"nodes": NODES | {"worker-2": "NotReady"}, "renewed": tuple(NODES)[:-1]}
+NO_RENEWAL = {"renewed": tuple(NODES)[:-1]}
 
 
 @pytest.mark.parametrize(
@@ -90,36 +90,38 @@ MUTE = {"renewed": tuple(NODES)[:-1]}
     [
         ({"readyz": ""}, {}, "master-1: its API server is not ready: no answer"),
         ({"readyz": "etcd failed"}, {}, "master-1: its API server is not ready: etcd failed"),
-        ({"fault": "no list of nodes (HTTP 500)"}, {}, "master-1: its API server does not answer: no list of nodes"),
+        ({"fault": "no list of nodes (HTTP 500)"}, {}, "master-1: its API server does not respond: no list of nodes"),
         ({"renewed": ()}, {}, "master-1: its watch does not deliver the lease renewals of master-1, master-2"),
-        (MUTE, {}, "master-1: its watch does not deliver the lease renewals of worker-2"),
-        (MUTE, MUTE, "node worker-2 does not renew its lease"),
-        (LOST, LOST, "node worker-2 is NotReady"),
+        (NO_RENEWAL, {}, "master-1: its watch does not deliver the lease renewals of worker-2"),
+        (NO_RENEWAL, NO_RENEWAL, "node worker-2 does not renew its lease"),
+        (NODE_DOWN, NODE_DOWN, "node worker-2 is NotReady"),
         ({"nodes": NODES | {"worker-2": "NotReady"}}, {}, "node worker-2 is NotReady"),
-        (IDLE, IDLE, "kube-scheduler has not renewed its lease since etcd started"),
+        (IDLE_SCHEDULER, IDLE_SCHEDULER, "kube-scheduler has not renewed its lease since etcd started"),
         (counts(64), {}, "master-1: its API server has 64 configmaps, the snapshot 60"),
         (counts(59), {}, "master-1: its API server has 59 configmaps, the snapshot 60"),
     ],
 )
-def test_one_fault_is_named_with_its_remedy(first: dict[str, object], others: dict[str, object], fault: str) -> None:
-    found = judged(first, others)
-    (said,) = faults(found)
-    assert said.startswith(fault)
-    (failure,) = found.failures
+def test_single_failure_is_reported_with_remedy(
+    first: dict[str, object], others: dict[str, object], fault: str
+) -> None:
+    result = check_api(first, others)
+    (message,) = failure_messages(result)
+    assert message.startswith(fault)
+    (failure,) = result.failures
     assert failure.remedy
-    error = api_error(found)
+    error = api_error(result)
     assert error is not None
     assert error.exit_code == 20
-    assert error.message == f"etcd is proven, the API is not: {said}"
+    assert error.message == f"etcd is proven, the API is not: {message}"
     assert error.next_step is not None
     assert error.next_step.to_shell("prod.yml").startswith("kubectl ")
 
 
 @pytest.mark.parametrize(
-    ("number", "now", "is_right"), [(62, 63, True), (62, 61, False), (58, 57, True), (64, 63, False)]
+    ("number", "now", "passes"), [(62, 63, True), (62, 61, False), (58, 57, True), (64, 63, False)]
 )
-def test_count_may_be_on_the_way_to_what_etcd_holds_now(number: int, now: int, is_right: bool) -> None:
-    assert (judged(counts(number), now=now).failures == ()) is is_right
+def test_count_may_lie_between_snapshot_and_current_etcd(number: int, now: int, passes: bool) -> None:
+    assert (check_api(counts(number), now=now).failures == ()) is passes
 
 
 @pytest.mark.parametrize(
@@ -128,37 +130,37 @@ def test_count_may_be_on_the_way_to_what_etcd_holds_now(number: int, now: int, i
         {"nodes": NODES | {"worker-1": "Ready,SchedulingDisabled"}},
         {"leaders": {"kube-controller-manager": None, "kube-scheduler": None}},
         {"unasked": "there is no /etc/kubernetes/admin.conf"},
-        {"readyz": "", "unasked": "the look failed: connection lost"},
+        {"readyz": "", "unasked": "the query failed: connection lost"},
         counts(None),
     ],
 )
-def test_what_is_no_fault(harmless: dict[str, object]) -> None:
-    assert faults(judged(harmless, harmless)) == []
+def test_harmless_conditions_are_not_failures(harmless: dict[str, object]) -> None:
+    assert failure_messages(check_api(harmless, harmless)) == []
 
 
-def test_the_node_of_a_master_that_is_left_out_may_be_down() -> None:
-    down = [answer(host, nodes=NODES | {"master-3": "NotReady"}) for host in HOSTS[:2]]
-    made = plan()
-    assert faults(judge_api_servers(made, down, PROOF, None)) == ["node master-3 is NotReady"]
-    made = made.model_copy(update={"inventory": made.inventory.leave_out(["master-3"])})
-    assert judge_api_servers(made, down, PROOF, None).failures == ()
+def test_node_of_left_out_master_may_be_down() -> None:
+    down = [api_responses(host, nodes=NODES | {"master-3": "NotReady"}) for host in HOSTS[:2]]
+    run_plan = plan()
+    assert failure_messages(judge_api_servers(run_plan, down, PROOF, None)) == ["node master-3 is NotReady"]
+    run_plan = run_plan.model_copy(update={"inventory": run_plan.inventory.leave_out(["master-3"])})
+    assert judge_api_servers(run_plan, down, PROOF, None).failures == ()
 
 
-# --- The question -------------------------------------------------------------------------------------
+# --- Queries ------------------------------------------------------------------------------------------
 
 
-def test_every_api_server_is_asked_for_what_the_snapshot_holds() -> None:
-    looks = api_server_queries(plan())
-    assert tuple(looks) == HOSTS
-    values = looks["master-1"].values
+def test_every_api_server_is_queried_for_snapshot_resources() -> None:
+    queries = api_server_queries(plan())
+    assert tuple(queries) == HOSTS
+    values = queries["master-1"].values
     assert values["resources"] == ("/configmaps", "apps/deployments", "example.com/widgets")
     assert values["kubeconfig"] == "/etc/kubernetes/admin.conf"
     assert str(values["addresses"]).split()[0] == "127.0.0.1"
 
 
-def test_rollback_counts_nothing_and_other_runs_ask_nothing() -> None:
-    made = plan().model_copy(update={"kind": "rollback"})
-    assert {look.values["resources"] for look in api_server_queries(made).values()} == {()}
+def test_rollback_counts_nothing_and_worker_restart_queries_nothing() -> None:
+    run_plan = plan().model_copy(update={"kind": "rollback"})
+    assert {query.values["resources"] for query in api_server_queries(run_plan).values()} == {()}
     assert api_server_queries(plan().model_copy(update={"kind": "workers"})) == {}
 
 
@@ -173,53 +175,53 @@ def test_rollback_counts_nothing_and_other_runs_ask_nothing() -> None:
         ("other keys", ""),
     ],
 )
-def test_the_api_of_a_resource(resource: str, path: str) -> None:
+def test_api_resource_path(resource: str, path: str) -> None:
     assert api_resource(resource) == path
 
 
-def test_resources_that_are_not_compared_exist() -> None:
+def test_self_managed_resources_are_known() -> None:
     assert [name for name in SELF_MANAGED_RESOURCES if not api_resource(name)] == []
 
 
-# --- The answers --------------------------------------------------------------------------------------
+# --- Responses ----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
     "nodes", ["", "{}\n200", "no JSON\n200", "{}\n500", '{"columnDefinitions": [], "rows": []}\n200']
 )
-def test_unreadable_nodes_are_a_fault(nodes: str) -> None:
+def test_unreadable_node_list_is_a_failure(nodes: str) -> None:
     mark = "0b0b0b0b-0000-4000-8000-000000000000"
-    printed = f"\n{mark} readyz\nok\n{mark}\n\n{mark} nodes\n{nodes}\n{mark}\n"
-    assert read_api_responses("master-1", printed).fault.startswith("no list of nodes (HTTP ")
+    output = f"\n{mark} readyz\nok\n{mark}\n\n{mark} nodes\n{nodes}\n{mark}\n"
+    assert read_api_responses("master-1", output).fault.startswith("no list of nodes (HTTP ")
 
 
-def test_no_output_is_no_answer() -> None:
+def test_empty_output_gives_empty_responses() -> None:
     assert read_api_responses("master-1", "") == ApiServerResponses(host="master-1")
 
 
-# --- The words ----------------------------------------------------------------------------------------
+# --- Report -------------------------------------------------------------------------------------------
 
 
-def lines(printed: Printed, found: ApiCheckResult) -> str:
-    return printed(print_result, plan(), RunResult(proof=PROOF), 20.0, "prod-1.yml", found, width=200)
+def result_text(printed: Printed, result: ApiCheckResult) -> str:
+    return printed(print_result, plan(), RunResult(proof=PROOF), 20.0, "prod-1.yml", result, width=200)
 
 
-def test_result_says_what_is_proven(printed: Printed) -> None:
-    text = lines(printed, judged({}))
-    assert "API servers  proven: 3 of 3 answer, hold the snapshot's objects (3 resources), watches fresh, " in text
-    assert "controllers at work, 5 Nodes Ready\n" in text
+def test_result_states_what_is_proven(printed: Printed) -> None:
+    text = result_text(printed, check_api({}))
+    assert "API servers  proven: 3 of 3 respond, hold the snapshot's objects (3 resources), watches fresh, " in text
+    assert "controllers running, 5 Nodes Ready\n" in text
     assert "not counted  odd: no API serves them\n" in text
 
 
-def test_result_says_what_was_not_asked_and_why(printed: Printed) -> None:
-    unasked = {"unasked": "there is no /etc/kubernetes/admin.conf"}
-    text = lines(printed, judged(unasked, unasked))
+def test_result_states_what_was_not_checked_and_why(printed: Printed) -> None:
+    no_kubeconfig = {"unasked": "there is no /etc/kubernetes/admin.conf"}
+    text = result_text(printed, check_api(no_kubeconfig, no_kubeconfig))
     assert "API servers  not proven: 3 of 3 ready, and nothing more could be checked\n" in text
     assert "master-1, master-2, master-3: there is no /etc/kubernetes/admin.conf" in text
 
 
-def test_result_names_a_fault_and_does_not_hide_that_etcd_is_proven(printed: Printed) -> None:
-    text = lines(printed, judged({"renewed": ()}))
+def test_result_reports_api_failure_and_etcd_proof(printed: Printed) -> None:
+    text = result_text(printed, check_api({"renewed": ()}))
     assert "restored: every member is proven to hold the snapshot" in text
     assert "API servers  not proven: 3 of 3 ready, 1 failure\n" in text
     assert "API fault    master-1: its watch does not deliver" in text
@@ -227,42 +229,45 @@ def test_result_names_a_fault_and_does_not_hide_that_etcd_is_proven(printed: Pri
     assert text.endswith("next         kubectl get leases --all-namespaces\n")
 
 
-def test_json_has_the_answers_and_the_faults() -> None:
-    made = result_json(plan(), RunResult(proof=PROOF), 1.0, None, judged(counts(64)))
-    document = json.loads(made.model_dump_json())["api"]
-    assert [it["host"] for it in document["answers"]] == list(HOSTS)
+def test_json_has_responses_and_failures() -> None:
+    output = result_json(plan(), RunResult(proof=PROOF), 1.0, None, check_api(counts(64)))
+    document = json.loads(output.model_dump_json())["api"]
+    assert [response["host"] for response in document["answers"]] == list(HOSTS)
     assert document["failures"][0]["what"] == "its API server has 64 configmaps, the snapshot 60"
     assert result_json(plan(), RunResult(), 1.0).api is None
 
 
 def test_only_404_means_that_a_resource_is_not_served():
-    printed = facts_text(
-        {"readyz": "ok", "nodes": NO_NODES, "counts": "/secrets 500 0 no key\n/odd 404 0\n/pods 403 0"}
-    )
-    errors = read_api_responses("m1", printed).errors
+    output = facts_text({"readyz": "ok", "nodes": NO_NODES, "counts": "/secrets 500 0 no key\n/odd 404 0\n/pods 403 0"})
+    errors = read_api_responses("m1", output).errors
     assert errors == {"/secrets": "HTTP 500 no key", "/pods": "HTTP 403"}
-    found = judged({"errors": errors})
-    assert faults(found) == ["master-1: its API server cannot list secrets: HTTP 500 no key"]
-    assert found.unchecked == ("pods: HTTP 403",)
+    result = check_api({"errors": errors})
+    assert failure_messages(result) == ["master-1: its API server cannot list secrets: HTTP 500 no key"]
+    assert result.unchecked == ("pods: HTTP 403",)
 
 
-def test_nothing_unchecked_is_called_proven(printed):
+def test_partial_check_is_not_reported_as_proven(printed):
     no_leases = {"leaders": {}}
-    assert "API servers  checked in part: " in lines(printed, judged(no_leases, no_leases))
+    assert "API servers  partly checked: " in result_text(printed, check_api(no_leases, no_leases))
 
 
 def test_nodes_of_lost_masters_are_not_counted_as_ready():
-    answers = [answer(HOSTS[0], renewed=(HOSTS[0], "worker-1", "worker-2"))]
-    found = judge_api_servers(leave_out(plan(), HOSTS[1:]), answers, PROOF, None)
-    assert (found.failures, found.ready_nodes) == ((), 3)
+    responses = [api_responses(HOSTS[0], renewed=(HOSTS[0], "worker-1", "worker-2"))]
+    result = judge_api_servers(leave_out(plan(), HOSTS[1:]), responses, PROOF, None)
+    assert (result.failures, result.ready_nodes) == ((), 3)
 
 
-def test_difference_in_counts_and_a_dead_lease_are_counted_again():
+def test_count_mismatch_and_stale_lease_may_be_transient():
     lease = StaleObject(kind=StaleKind.API_SERVER, name="10.0.0.9", host="master-1", command="etcdctl del")
-    dead = judge_api_servers(plan(), [answer(HOSTS[0])], PROOF, Evidence(revision=R, snapshot_keys=1, stale=(lease,)))
-    assert "still sends clients to 10.0.0.9" in faults(dead)[0]
-    assert [may_be_transient(plan(), it, PROOF) for it in (dead, judged(counts(61)), judged(IDLE, IDLE))] == [1, 1, 0]
+    dead = judge_api_servers(
+        plan(), [api_responses(HOSTS[0])], PROOF, Evidence(revision=REVISION, snapshot_keys=1, stale=(lease,))
+    )
+    assert "still sends clients to 10.0.0.9" in failure_messages(dead)[0]
+    assert [
+        may_be_transient(plan(), result, PROOF)
+        for result in (dead, check_api(counts(61)), check_api(IDLE_SCHEDULER, IDLE_SCHEDULER))
+    ] == [1, 1, 0]
 
 
-def test_resource_that_one_api_server_lacks_is_a_failure():
-    assert faults(judged(counts(None))) == ["master-1: its API server does not serve configmaps"]
+def test_resource_missing_on_one_api_server_is_a_failure():
+    assert failure_messages(check_api(counts(None))) == ["master-1: its API server does not serve configmaps"]

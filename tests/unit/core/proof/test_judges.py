@@ -1,4 +1,4 @@
-"""From the answers of hosts to a verdict, for each judge."""
+"""How each judge turns the hosts' output into a verdict."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def probe(*hosts: str, by: Judge = Judge.EXIT, **expect: str) -> Probe:
     return Probe(looks=tuple(Query(host=host, call=Exec(argv=("true",))) for host in hosts), judge=by, expect=expect)
 
 
-def printed(**facts: str) -> bytes:
+def facts_output(**facts: str) -> bytes:
     return facts_text(facts).encode()
 
 
@@ -53,7 +53,7 @@ def test_failure_on_one_host(output: Output, verdict: ProbeVerdict) -> None:
     assert judge_probe(probe("a", "b"), [Output(0), output]) == verdict
 
 
-def test_missing_answer_raises() -> None:
+def test_missing_output_raises() -> None:
     with pytest.raises(ValueError, match="argument"):
         judge_probe(probe("a", "b"), [Output(0)])
 
@@ -74,11 +74,11 @@ PROVEN = {
 
 
 def test_output_of_is_restored_is_parsed() -> None:
-    shown = read_restore_output(Output(0, printed(**PROVEN)))
-    assert shown.cluster_id == "cdf8"
-    assert json.loads(shown.hashkv)["hash"] == 77
-    assert shown.health == '{"health":"true"}'
-    assert (shown.files, shown.old_files, shown.armed) == (
+    parsed = read_restore_output(Output(0, facts_output(**PROVEN)))
+    assert parsed.cluster_id == "cdf8"
+    assert json.loads(parsed.hashkv)["hash"] == 77
+    assert parsed.health == '{"health":"true"}'
+    assert (parsed.files, parsed.old_files, parsed.armed) == (
         "1 2 3 4 /member/snap/db\n1 3 3 4 /member/wal/0.wal\n",
         "none\n",
         "",
@@ -90,18 +90,18 @@ def test_empty_output_proves_nothing() -> None:
     assert verdict.answer is ProbeAnswer.NO
 
 
-def test_one_member_and_all_members() -> None:
-    output = Output(0, printed(**PROVEN))
+def test_leftover_restore_file_passes_member_proof_but_not_cluster_proof() -> None:
+    output = Output(0, facts_output(**PROVEN))
     assert judge_probe(probe("a", by=Judge.MEMBER, **EXPECT), [output]).answer is ProbeAnswer.YES
     assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, output]).answer is ProbeAnswer.YES
-    armed = Output(0, printed(**PROVEN | {"armed": "restore.db\n"}))
-    # A file that would restore again is removed after its member is proven, and before all members are.
+    armed = Output(0, facts_output(**PROVEN | {"armed": "restore.db\n"}))
+    # The file that would trigger another restore is removed between the member's proof and the cluster's proof.
     assert judge_probe(probe("a", by=Judge.MEMBER, **EXPECT), [armed]).answer is ProbeAnswer.YES
     assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), [output, armed]).answer is ProbeAnswer.NO
 
 
-def test_silent_member_makes_verdict_unknown() -> None:
-    outputs = [Output(0, printed(**PROVEN)), Output(None, failure=Failure.TIMEOUT)]
+def test_unreachable_member_makes_verdict_unknown() -> None:
+    outputs = [Output(0, facts_output(**PROVEN)), Output(None, failure=Failure.TIMEOUT)]
     assert judge_probe(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == ProbeVerdict(
         ProbeAnswer.UNKNOWN, {"b": "timeout"}, slow=("b",)
     )
@@ -110,20 +110,20 @@ def test_silent_member_makes_verdict_unknown() -> None:
 # --- A worker's Node ------------------------------------------------------------------------------------
 
 
-def stored(value: bytes | None) -> str:
-    """Return the answer of etcd's gateway to a range request."""
+def range_response(value: bytes | None) -> str:
+    """Return the response of etcd's gateway to a range request."""
     kvs = [] if value is None else [{"key": "aw==", "value": base64.b64encode(value).decode()}]
     return "HTTP/1.0 200 OK\r\n\r\n" + json.dumps({"header": {"revision": "9"}, "kvs": kvs})
 
 
-def objects(renewed_after_s: int = 5, *, ready: bool = True) -> Output:
-    """Return a master's answer to `is_node_ready.sh`: the Node and its Lease, renewed that long after the restart."""
+def node_output(renewed_after_s: int = 5, *, ready: bool = True) -> Output:
+    """Return the output of `is_node_ready.sh` for a Lease renewed ``renewed_after_s`` after the restart."""
     renewed = datetime.fromtimestamp(RESTARTED_AT + renewed_after_s, UTC)
     lease, node = lease_bytes("worker-1", "worker-1", renewed), node_bytes("worker-1", ready, renewed)
-    return Output(0, printed(leases=stored(lease), minions=stored(node)))
+    return Output(0, facts_output(leases=range_response(lease), minions=range_response(node)))
 
 
-def judged(*outputs: Output, since: Output | None = None) -> tuple[ProbeAnswer, str]:
+def judge_node(*outputs: Output, since: Output | None = None) -> tuple[ProbeAnswer, str]:
     hosts = [f"master-{number + 1}" for number in range(len(outputs))]
     verdict = judge_probe(
         probe("worker-1", *hosts, by=Judge.NODE), [since or Output(0, b"%d\n" % RESTARTED_AT), *outputs]
@@ -132,69 +132,77 @@ def judged(*outputs: Output, since: Output | None = None) -> tuple[ProbeAnswer, 
 
 
 def test_node_ready_since_restart() -> None:
-    assert judged(objects()) == (ProbeAnswer.YES, "")
-    assert judged(objects(0)) == (ProbeAnswer.YES, "")
+    assert judge_node(node_output()) == (ProbeAnswer.YES, "")
+    assert judge_node(node_output(0)) == (ProbeAnswer.YES, "")
 
 
 @pytest.mark.parametrize(("ready", "answer"), [("True", ProbeAnswer.YES), ("False", ProbeAnswer.NO)])
-def test_the_api_server_shows_a_node_that_etcd_hides(ready: str, answer: ProbeAnswer) -> None:
+def test_node_encrypted_in_etcd_is_read_from_api_server(ready: str, answer: ProbeAnswer) -> None:
     lease = {"kind": "Lease", "spec": {"renewTime": datetime.fromtimestamp(RESTARTED_AT, UTC).isoformat()}}
     node = {"kind": "Node", "status": {"conditions": [{"type": "Ready", "status": ready}]}}
-    said = printed(leases=stored(b"k8s:enc:aescbc:"), served_lease=json.dumps(lease), served_node=json.dumps(node))
-    assert judged(Output(0, said))[0] is answer
+    stdout = facts_output(
+        leases=range_response(b"k8s:enc:aescbc:"), served_lease=json.dumps(lease), served_node=json.dumps(node)
+    )
+    assert judge_node(Output(0, stdout))[0] is answer
 
 
-def test_most_masters_that_answer_decide() -> None:
-    silent = Output(None, failure=Failure.UNREACHABLE)
-    assert judged(silent, objects(), silent) == (ProbeAnswer.YES, "")
-    assert judged(objects(), objects(), objects(ready=False)) == (ProbeAnswer.YES, "")
-    assert judged(objects(), objects(ready=False), objects(ready=False)) == (ProbeAnswer.NO, "its Node is not Ready")
-    assert judged() == (ProbeAnswer.NO, "no master knows its Node")
+def test_majority_of_reachable_masters_decides() -> None:
+    unreachable = Output(None, failure=Failure.UNREACHABLE)
+    assert judge_node(unreachable, node_output(), unreachable) == (ProbeAnswer.YES, "")
+    assert judge_node(node_output(), node_output(), node_output(ready=False)) == (ProbeAnswer.YES, "")
+    assert judge_node(node_output(), node_output(ready=False), node_output(ready=False)) == (
+        ProbeAnswer.NO,
+        "its Node is not Ready",
+    )
+    assert judge_node() == (ProbeAnswer.NO, "no master knows its Node")
 
 
 @pytest.mark.parametrize(
-    ("output", "said"),
+    ("output", "expected"),
     [
-        (objects(-1), "its Node's lease was not renewed since the restart"),
-        (objects(ready=False), "its Node is not Ready"),
-        (Output(0, printed(leases=stored(None))), "cannot read its Node: not found in etcd"),
-        (Output(0, printed(leases=stored(b"k8s:enc:aescbc:"))), "cannot read its Node: the value starts with"),
-        (Output(0, printed(leases="")), "cannot read its Node: etcd's answer"),
+        (node_output(-1), "its Node's lease was not renewed since the restart"),
+        (node_output(ready=False), "its Node is not Ready"),
+        (Output(0, facts_output(leases=range_response(None))), "cannot read its Node: not found in etcd"),
+        (
+            Output(0, facts_output(leases=range_response(b"k8s:enc:aescbc:"))),
+            "cannot read its Node: the value starts with",
+        ),
+        (Output(0, facts_output(leases="")), "cannot read its Node: invalid response from etcd"),
         (Output(0), "cannot read its Node"),
     ],
 )
-def test_node_not_back(output: Output, said: str) -> None:
-    answer, reason = judged(output)
+def test_node_not_ready_since_restart(output: Output, expected: str) -> None:
+    answer, reason = judge_node(output)
     assert answer is ProbeAnswer.NO
-    assert reason.startswith(said)
+    assert reason.startswith(expected)
 
 
 @pytest.mark.parametrize(
-    ("since", "said"),
+    ("since", "expected"),
     [
         (Output(None, failure=Failure.UNREACHABLE), "no answer yet"),
         (Output(1, b"not rebooted yet\n"), "not rebooted yet"),
         (Output(1), "not restarted yet"),
     ],
 )
-def test_worker_not_restarted(since: Output, said: str) -> None:
-    assert judged(objects(), since=since) == (ProbeAnswer.NO, said)
+def test_worker_not_restarted(since: Output, expected: str) -> None:
+    assert judge_node(node_output(), since=since) == (ProbeAnswer.NO, expected)
 
 
-# --- What answers are written in ------------------------------------------------------------------------
+# --- Output formats -------------------------------------------------------------------------------------
 
 
-def test_facts_of_broken_connection() -> None:
-    whole = facts_text({"first": "one\n", "second": f"two\n{MARK[:-1]} lines", "empty": ""})
-    assert parse_facts(whole) == {"first": "one\n", "second": f"two\n{MARK[:-1]} lines", "empty": ""}
-    assert parse_facts(whole[: whole.index("lines") + 6]) == {"first": "one\n"}
-    assert parse_facts("Welcome to master-1!\n" + whole)["first"] == "one\n"
-    assert parse_facts(f"{whole}and more\n") == parse_facts(whole)
+def test_parse_facts_ignores_truncated_fact_and_surrounding_text() -> None:
+    complete = facts_text({"first": "one\n", "second": f"two\n{MARK[:-1]} lines", "empty": ""})
+    assert parse_facts(complete) == {"first": "one\n", "second": f"two\n{MARK[:-1]} lines", "empty": ""}
+    assert parse_facts(complete[: complete.index("lines") + 6]) == {"first": "one\n"}
+    assert parse_facts("Welcome to master-1!\n" + complete)["first"] == "one\n"
+    assert parse_facts(f"{complete}and more\n") == parse_facts(complete)
     assert parse_facts("") == parse_facts("\n one\n") == {}
 
 
 @pytest.mark.parametrize(
-    ("text", "answer"),
+    ("text", "expected"),
     [
         ("HTTP/1.0 200 OK\r\nA: b\r\n\r\nbody\r\n\r\nmore", RawHttpResponse(200, {"a": "b"}, "body\n\nmore")),
         ("HTTP/1.1 503 Service Unavailable\n\n", RawHttpResponse(503, {}, "")),
@@ -203,5 +211,5 @@ def test_facts_of_broken_connection() -> None:
         ("curl: (7) Failed to connect", RawHttpResponse()),
     ],
 )
-def test_http_answers_are_parsed(text: str, answer: RawHttpResponse) -> None:
-    assert parse_http(text) == answer
+def test_http_responses_are_parsed(text: str, expected: RawHttpResponse) -> None:
+    assert parse_http(text) == expected

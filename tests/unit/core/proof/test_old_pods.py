@@ -1,4 +1,4 @@
-"""Which pods watch with old revisions after a restore without a bump, and what the operator is told."""
+"""Finding and reporting pods that have stale watches after a restore without a revision bump."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ from tests.support.screens import Printed
 PROOF = Proof("1", 48213, 2)
 
 
-def test_pods_that_are_older_than_the_first_restored_master_are_found() -> None:
-    answers = {
+def test_pods_older_than_first_restored_master_are_found() -> None:
+    ages = {
         "master-1": ContainerAges(100, (("kube-system/proxy-a", 90), ("kube-system/cni-a", 4000))),
         "master-2": ContainerAges(95, (("kube-system/etcd-b", 95),)),
         "worker-1": ContainerAges(
             None, (("default/a", 103), ("default/b", 4000), ("default/b", 4001), ("default/c", 2))
         ),
     }
-    assert find_old_pods(answers) == {"master-1": ("kube-system/cni-a",), "worker-1": ("default/b",)}
-    assert find_old_pods({"worker-1": answers["worker-1"]}) == {}, "nobody knows when the cluster was restored"
+    assert find_old_pods(ages) == {"master-1": ("kube-system/cni-a",), "worker-1": ("default/b",)}
+    assert find_old_pods({"worker-1": ages["worker-1"]}) == {}, "the time of the restore is unknown"
 
 
-def test_ages_are_read() -> None:
+def test_container_ages_are_parsed() -> None:
     text = facts_text({"restored": "100\n", "pods": "90 kube-system/proxy-a\n7 pod 0a1b\nodd\n"})
     assert read_ages(text) == ContainerAges(100, (("kube-system/proxy-a", 90), ("pod 0a1b", 7)))
     assert read_ages("") == ContainerAges(None, ())
 
 
-def test_hosts_are_asked_only_if_the_revision_was_not_bumped() -> None:
+def test_hosts_are_queried_only_without_revision_bump() -> None:
     plan: Plan = builders.plan()
     assert list(pod_age_queries(plan)) == ["master-1", "master-2", "master-3", "worker-1", "worker-2"]
     bumped = plan.model_copy(update={"bump": Bump(amount=1, revision=2, hash_kv=3)})
@@ -44,18 +44,18 @@ def test_hosts_are_asked_only_if_the_revision_was_not_bumped() -> None:
     assert pod_age_queries(plan.model_copy(update={"kind": "workers"})) == {}
 
 
-def test_report_names_them_and_the_command_that_ends_them(printed: Printed) -> None:
+def test_report_lists_old_pods_and_restart_command(printed: Printed) -> None:
     assert old_pods_error({}) is None
-    found = {"worker-1": tuple(f"default/{number}" for number in range(12)), "worker-2": ("default/z",)}
-    error = old_pods_error(found)
+    old_pods = {"worker-1": tuple(f"default/{number}" for number in range(12)), "worker-2": ("default/z",)}
+    error = old_pods_error(old_pods)
     assert error is not None
     assert (error.exit_code, "13 pods on worker-1, worker-2" in error.message) == (10, True)
     assert error.next_step is not None
-    following = "orchestrator restart-workers -i prod-1.yml --restart pods"
-    assert error.next_step.to_shell("prod-1.yml") == following
-    result = RunResult(proof=PROOF, old_pods=found)
+    next_command = "orchestrator restart-workers -i prod-1.yml --restart pods"
+    assert error.next_step.to_shell("prod-1.yml") == next_command
+    result = RunResult(proof=PROOF, old_pods=old_pods)
     text = printed(print_result, builders.plan(), result, 20.0, "prod-1.yml", width=300)
     assert "old pods    worker-1: default/0, default/1" in text
     assert "and 2 more\n" in text
-    assert f"next        {following}\n" in text
+    assert f"next        {next_command}\n" in text
     assert result_json(builders.plan(), result, 20.0).old_pods["worker-2"] == ("default/z",)

@@ -1,4 +1,4 @@
-"""The proof that a member was restored: which answers prove it and, above all, which do not."""
+"""The proof that a member was restored: which output is accepted and, above all, which is rejected."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ RESTORED = RestoreOutput(
 )
 
 
-def judged(**change: Any) -> tuple[ProbeAnswer, str]:
+def judge_with(**change: Any) -> tuple[ProbeAnswer, str]:
     verdict = judge_member("master-1", replace(RESTORED, **change), EXPECTED)
     return verdict.answer, verdict.reasons.get("master-1", "")
 
@@ -57,58 +57,58 @@ def test_restored_member_is_proven() -> None:
 
 
 def test_idle_cluster_at_snapshot_revision() -> None:
-    # If the snapshot's revision is the compacted one, etcd refuses it; the newest revision has the same answer.
+    # etcd rejects a query at the compacted revision, but on an idle cluster the newest revision has the same hash.
     refused = '{"error":"etcdserver: mvcc: required revision has been compacted"}'
-    assert judged(hashkv=refused, hashkv_now=hashkv()) == (ProbeAnswer.YES, "")
-    assert judged(hashkv=refused, hashkv_now=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
+    assert judge_with(hashkv=refused, hashkv_now=hashkv()) == (ProbeAnswer.YES, "")
+    assert judge_with(hashkv=refused, hashkv_now=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
 
 
-def test_member_without_answer_is_waited_for() -> None:
-    assert judged(hashkv="", hashkv_now="") == (ProbeAnswer.NO, "no answer on the peer port yet")
+def test_unresponsive_member_is_waited_for() -> None:
+    assert judge_with(hashkv="", hashkv_now="") == (ProbeAnswer.NO, "no answer on the peer port yet")
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "expected"),
     [
         ({"hashkv": hashkv(hash_kv=1)}, "its HashKV at revision 48213 is 1, not 2893040912"),
         ({"hashkv_now": hashkv(48212)}, "the member is at revision 48212, the snapshot at 48213"),
-        ({"hashkv_now": "not JSON"}, "etcd's answer on /members/hashkv"),
-        ({"kept": ""}, "the list of the old files is missing"),
+        ({"hashkv_now": "not JSON"}, "invalid response from etcd on /members/hashkv"),
+        ({"old_files": ""}, "the list of the old files is missing"),
     ],
 )
-def test_lasting_faults_are_wrong(change: dict[str, str], said: str) -> None:
-    answer, reason = judged(**change)
+def test_permanent_faults_are_wrong(change: dict[str, str], expected: str) -> None:
+    answer, reason = judge_with(**change)
     assert answer is ProbeAnswer.WRONG
-    assert reason.startswith(said)
+    assert reason.startswith(expected)
 
 
-@pytest.mark.parametrize("now", ["required revision has been compacted", hashkv(compacted=47000)])
-def test_witnessed_hash_counts_after_compaction(now: str) -> None:
+@pytest.mark.parametrize("response", ["required revision has been compacted", hashkv(compacted=47000)])
+def test_hash_recorded_at_start_counts_after_compaction(response: str) -> None:
     """After the API servers have compacted, no member can show the hash at the snapshot's revision again."""
-    assert not is_late(hashkv=now, hashkv_at_start=hashkv())
-    assert judged(hashkv=now, hashkv_at_start=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
-    assert is_late(hashkv=now, hashkv_at_start=hashkv(compacted=40000))
-    assert judged(hashkv=now, hashkv_at_start=hashkv(), files=OLD)[0] is ProbeAnswer.WRONG
-    assert judged(hashkv=hashkv(hash_kv=1), hashkv_at_start=hashkv())[0] is ProbeAnswer.WRONG
+    assert not is_late(hashkv=response, hashkv_at_start=hashkv())
+    assert judge_with(hashkv=response, hashkv_at_start=hashkv(hash_kv=1))[0] is ProbeAnswer.WRONG
+    assert is_late(hashkv=response, hashkv_at_start=hashkv(compacted=40000))
+    assert judge_with(hashkv=response, hashkv_at_start=hashkv(), files=OLD)[0] is ProbeAnswer.WRONG
+    assert judge_with(hashkv=hashkv(hash_kv=1), hashkv_at_start=hashkv())[0] is ProbeAnswer.WRONG
 
 
-@pytest.mark.parametrize("now", ["required revision has been compacted", hashkv(compacted=47000)])
-def test_late_member_is_left_to_comparison(now: str) -> None:
-    assert is_late(hashkv=now)
-    assert judged(hashkv=now, files=OLD)[0] is ProbeAnswer.WRONG
+@pytest.mark.parametrize("response", ["required revision has been compacted", hashkv(compacted=47000)])
+def test_late_member_is_deferred_to_cluster_comparison(response: str) -> None:
+    assert is_late(hashkv=response)
+    assert judge_with(hashkv=response, files=OLD)[0] is ProbeAnswer.WRONG
 
 
-@pytest.mark.parametrize("still", [OLD, OLD.splitlines()[0] + "\n", NEW + OLD.splitlines()[1]])
-def test_member_on_old_data_was_not_restored(still: str) -> None:
-    """It is healthy, agrees, and even has the right hash: a snapshot of an idle cluster equals that cluster."""
-    answer, reason = judged(files=still)
+@pytest.mark.parametrize("files", [OLD, OLD.splitlines()[0] + "\n", NEW + OLD.splitlines()[1]])
+def test_member_on_old_data_was_not_restored(files: str) -> None:
+    """The member is healthy and even has the right hash, because an idle cluster equals its snapshot."""
+    answer, reason = judge_with(files=files)
     assert answer is ProbeAnswer.WRONG
     assert "still runs on the old data" in reason
     assert MEMBER in reason
 
 
 def test_master_without_old_data() -> None:
-    assert judged(kept="none\n") == (ProbeAnswer.YES, "")
+    assert judge_with(old_files="none\n") == (ProbeAnswer.YES, "")
 
 
 # --- Old files ------------------------------------------------------------------------------------------
@@ -139,20 +139,20 @@ def test_only_database_and_wal_count() -> None:
     assert find_old_files(other, other) == ()
 
 
-def test_path_with_blanks() -> None:
+def test_path_with_spaces() -> None:
     line = "2049 11 5 64000000 /mnt/a disk/member/wal/0 0.wal\n"
     assert find_old_files(line, line) == ("/mnt/a disk/member/wal/0 0.wal",)
 
 
-@pytest.mark.parametrize("files", ["", *NEW.splitlines(keepends=True)], ids=["nothing", "log alone", "database alone"])
-def test_a_member_whose_files_were_not_seen_is_not_proven(files: str) -> None:
-    answer, reason = judged(files=files)
+@pytest.mark.parametrize("files", ["", *NEW.splitlines(keepends=True)], ids=["nothing", "WAL only", "database only"])
+def test_member_with_incomplete_file_list_is_not_proven(files: str) -> None:
+    answer, reason = judge_with(files=files)
     assert answer is ProbeAnswer.NO
     assert "cannot be proven new" in reason
-    assert judge_cluster(together(master_2=replace(RESTORED, files=files)), EXPECTED).answer is ProbeAnswer.NO
+    assert judge_cluster(cluster_outputs(master_2=replace(RESTORED, files=files)), EXPECTED).answer is ProbeAnswer.NO
 
 
-def test_torn_lines_are_ignored() -> None:
+def test_truncated_lines_are_ignored() -> None:
     assert find_old_files("2049 11 17", OLD) == ()
     assert find_old_files(OLD, "none\n") == ()
 
@@ -162,12 +162,12 @@ def test_torn_lines_are_ignored() -> None:
 HOSTS = ("master-1", "master-2", "master-3")
 
 
-def together(**changed: RestoreOutput) -> dict[str, RestoreOutput]:
-    return dict.fromkeys(HOSTS, RESTORED) | {name.replace("_", "-"): shown for name, shown in changed.items()}
+def cluster_outputs(**changed: RestoreOutput) -> dict[str, RestoreOutput]:
+    return dict.fromkeys(HOSTS, RESTORED) | {name.replace("_", "-"): output for name, output in changed.items()}
 
 
 def test_all_members_agree() -> None:
-    verdict = judge_cluster(together(), EXPECTED)
+    verdict = judge_cluster(cluster_outputs(), EXPECTED)
     assert (verdict.answer, verdict.reasons) == (ProbeAnswer.YES, {})
     assert verdict.proof
     texts = verdict.proof.as_texts()
@@ -177,21 +177,21 @@ def test_all_members_agree() -> None:
 
 
 def test_one_unrestored_member_is_wrong() -> None:
-    verdict = judge_cluster(together(master_2=replace(RESTORED, files=OLD)), EXPECTED)
+    verdict = judge_cluster(cluster_outputs(master_2=replace(RESTORED, files=OLD)), EXPECTED)
     assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"master-2"}
 
 
-def test_wrong_member_outweighs_silent_one() -> None:
+def test_wrong_member_outweighs_unresponsive_one() -> None:
     late = replace(RESTORED, hashkv="", hashkv_now="")
-    verdict = judge_cluster(together(master_1=late, master_2=replace(RESTORED, files=OLD)), EXPECTED)
+    verdict = judge_cluster(cluster_outputs(master_1=late, master_2=replace(RESTORED, files=OLD)), EXPECTED)
     assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"master-1", "master-2"}
-    assert judge_cluster(together(master_1=late), EXPECTED).answer is ProbeAnswer.NO
+    assert judge_cluster(cluster_outputs(master_1=late), EXPECTED).answer is ProbeAnswer.NO
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "expected"),
     [
         ({"armed": "restore.db\ncommand\n"}, "restore.db is still in the data volume"),
         ({"armed": "command\n"}, "command is still in the data volume"),
@@ -199,31 +199,33 @@ def test_wrong_member_outweighs_silent_one() -> None:
         ({"health": ""}, "no quorum yet"),
     ],
 )
-def test_passing_faults_are_waited_for(change: dict[str, Any], said: str) -> None:
-    verdict = judge_cluster(together(master_3=replace(RESTORED, **change)), EXPECTED)
-    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.NO, {"master-3": said})
+def test_transient_faults_are_waited_for(change: dict[str, Any], expected: str) -> None:
+    verdict = judge_cluster(cluster_outputs(master_3=replace(RESTORED, **change)), EXPECTED)
+    assert (verdict.answer, verdict.reasons) == (ProbeAnswer.NO, {"master-3": expected})
 
 
-def test_clusters_of_their_own_are_wrong() -> None:
+def test_separate_single_member_clusters_are_wrong() -> None:
     """With --force-new-cluster each member is healthy alone, with the same cluster id and the same data."""
     alone = {host: replace(RESTORED, members=frozenset((host,))) for host in ("master-1", "master-2")}
     verdict = judge_cluster(alone, EXPECTED)
     assert verdict.answer is ProbeAnswer.WRONG
-    assert "other members" in verdict.reasons["master-1"]
-    without_quorum = {host: replace(shown, health=NO_QUORUM) for host, shown in alone.items()}
-    assert judge_cluster(without_quorum, EXPECTED).answer is ProbeAnswer.NO, "their lists are not complete yet"
+    assert "list different members" in verdict.reasons["master-1"]
+    without_quorum = {host: replace(output, health=NO_QUORUM) for host, output in alone.items()}
+    assert judge_cluster(without_quorum, EXPECTED).answer is ProbeAnswer.NO, "the member lists are not complete yet"
 
 
-def test_member_that_does_not_name_its_cluster_proves_nothing_yet() -> None:
-    for shown in ({"master_2": replace(RESTORED, cluster_id="")}, {}):
-        all_of_them = (
-            together(**shown) if shown else {name: replace(it, cluster_id="") for name, it in together().items()}
+def test_member_without_cluster_id_is_not_proven_yet() -> None:
+    for changed in ({"master_2": replace(RESTORED, cluster_id="")}, {}):
+        outputs = (
+            cluster_outputs(**changed)
+            if changed
+            else {name: replace(member, cluster_id="") for name, member in cluster_outputs().items()}
         )
-        assert judge_cluster(all_of_them, EXPECTED).answer is ProbeAnswer.NO
+        assert judge_cluster(outputs, EXPECTED).answer is ProbeAnswer.NO
 
 
 def test_two_cluster_ids_are_wrong() -> None:
-    verdict = judge_cluster(together(master_2=replace(RESTORED, cluster_id="ffff")), EXPECTED)
+    verdict = judge_cluster(cluster_outputs(master_2=replace(RESTORED, cluster_id="ffff")), EXPECTED)
     assert verdict.answer is ProbeAnswer.WRONG
     assert verdict.reasons == dict.fromkeys(HOSTS, "different cluster ids: cdf818194e3a8c32, ffff")
 
@@ -266,7 +268,7 @@ def test_different_late_member_is_not_proven() -> None:
     assert verdict.reasons["b"] == "its HashKV at revision 50000 is 7"
 
 
-def test_late_member_is_asked_again_until_compactions_match() -> None:
+def test_late_member_is_queried_again_until_compactions_match() -> None:
     behind = replace(
         COMPACTED, hashkv_round=hashkv(50017, hash_kv=6, compacted=48900), hashkv_now=hashkv(50017, 5, 48900)
     )
@@ -285,15 +287,17 @@ def test_only_late_members_prove_nothing() -> None:
     assert judge_cluster({"a": early, "b": early}, EXPECTED).answer is ProbeAnswer.WRONG
 
 
-def test_members_that_differ_now_are_not_proven_by_what_each_showed_before() -> None:
-    """Every member has a witness of its first hash, and one has gone astray since."""
+def test_diverged_members_are_not_proven_by_hashes_recorded_at_start() -> None:
+    """Every member had the right hash at its start, but one has diverged since."""
     refused = '{"error":"etcdserver: mvcc: required revision has been compacted"}'
 
-    def now(hash_kv: int) -> RestoreOutput:
+    def output_with_hash(hash_kv: int) -> RestoreOutput:
         newest = hashkv(48290, hash_kv=hash_kv, compacted=48250)
         return replace(RESTORED, hashkv=refused, hashkv_now=newest, hashkv_at_start=hashkv())
 
-    assert judge_cluster(dict.fromkeys(("a", "b", "c"), now(111)), EXPECTED).answer is ProbeAnswer.YES
-    verdict = judge_cluster({"a": now(111), "b": now(111), "c": now(999)}, EXPECTED)
+    assert judge_cluster(dict.fromkeys(("a", "b", "c"), output_with_hash(111)), EXPECTED).answer is ProbeAnswer.YES
+    verdict = judge_cluster(
+        {"a": output_with_hash(111), "b": output_with_hash(111), "c": output_with_hash(999)}, EXPECTED
+    )
     assert verdict.answer is ProbeAnswer.NO
     assert "its HashKV at revision 48290 is 999" in verdict.reasons["c"]

@@ -1,4 +1,4 @@
-"""What a restored cluster holds, as a sample."""
+"""Sample evidence of what a restored cluster contains."""
 
 from __future__ import annotations
 
@@ -9,56 +9,56 @@ from tests.support import builders
 SNAPSHOT = builders.snapshot_facts()
 
 
-R = SNAPSHOT.revision
+REVISION = SNAPSHOT.revision
 
 
 KEYS = {
     "minions/w1": 5,
     "minions/w2": 6,
-    "leases/kube-node-lease/w1": R + 9,
+    "leases/kube-node-lease/w1": REVISION + 9,
     "leases/kube-node-lease/w2": 7,
-    "masterleases/10.0.0.11": R + 3,
+    "masterleases/10.0.0.11": REVISION + 3,
     "masterleases/10.0.0.14": 8,
     "pods/shop/cart": 9,
-    "pods/shop/new": R + 20,
+    "pods/shop/new": REVISION + 20,
 }
 
 
 COUNTS = tuple(
-    ResourceCount(resource=name, snapshot=then, live=live)
-    for name, then, live in (("leases", 2, 2), ("masterleases", 2, 1), ("nodes", 2, 3), ("pods", 1, 12_000))
+    ResourceCount(resource=name, snapshot=in_snapshot, live=live)
+    for name, in_snapshot, live in (("leases", 2, 2), ("masterleases", 2, 1), ("nodes", 2, 3), ("pods", 1, 12_000))
 )
 
 
 def member(number: int, **changed: object) -> MemberEvidence:
     plan = builders.plan()
     facts, ids = plan.facts[number], plan.predicted_ids.members
-    told = MemberEvidence(
+    default = MemberEvidence(
         host=facts.host,
         member=facts.member,
         id=ids[facts.member],
         id_predicted=ids[facts.member],
         version="3.5.1",
-        revision=R + 20,
+        revision=REVISION + 20,
         compacted_revision=-1,
         hash_kv=SNAPSHOT.hash_kv,
         keys_then=SNAPSHOT.live_keys,
         keys_now=SNAPSHOT.live_keys + 1,
     )
-    return told.model_copy(update=changed)
+    return default.model_copy(update=changed)
 
 
 def evidence(**changed: object) -> Evidence:
     etcd = builders.masters()["master-1"].member.config
     assert etcd is not None
-    census = KeyCensus("/registry/", R)
+    census = KeyCensus("/registry/", REVISION)
     for key, revision in KEYS.items():
         census.add(f"/registry/{key}".encode(), revision)
-    whole = Evidence(
-        revision=R,
+    default = Evidence(
+        revision=REVISION,
         snapshot_keys=SNAPSHOT.live_keys,
         members=tuple(member(number) for number in range(3)),
         resources=census.resource_counts(COUNTS),
         stale=census.stale_objects("master-1", etcd),
     )
-    return whole.model_copy(update=changed)
+    return default.model_copy(update=changed)

@@ -1,4 +1,4 @@
-"""Findings of a check, as samples."""
+"""Sample findings of the preflight checks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The report of a run, as a sample."""
+"""A sample run report."""
 
 from __future__ import annotations
 
@@ -17,28 +17,30 @@ PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
 def history(plan: Plan, *, reason: str = "") -> list[Event]:
-    """Two attempts: the first fails in phase keep; the second, a day later, goes through."""
+    """Return the events of two attempts: the first fails in the keep phase, and the second succeeds a day later."""
     now_s = BEGAN_S
     events: list[Event] = []
 
-    def tell(kind: str, **fields: object) -> None:
+    def add_event(kind: str, **fields: object) -> None:
         events.append({"at_utc": format_utc(now_s), "kind": kind, **fields})
 
     for attempt in ("1-5f1c0a", "2-77ab01"):
-        tell("attempt", attempt=attempt, laptop=builders.LAPTOP, tool_version="0.1.0")
+        add_event("attempt", attempt=attempt, laptop=builders.LAPTOP, tool_version="0.1.0")
         for phase in plan.phases:
             if attempt.startswith("2") and phase.name in ("claim", "safeguard", "stage", "resolve", "stop", "down"):
                 continue
-            tell("phase", phase=phase.name)
+            add_event("phase", phase=phase.name)
             for step in phase.steps:
-                tell("step-started", step=step.id, attempt=attempt)
+                add_event("step-started", step=step.id, attempt=attempt)
                 now_s += 1
                 fails = phase.name == "keep" and attempt.startswith("1")
-                tell("step-ended", step=step.id, attempt=attempt, ok=not fails, reason=reason if fails else "")
+                add_event("step-ended", step=step.id, attempt=attempt, ok=not fails, reason=reason if fails else "")
             if phase.name == "keep" and attempt.startswith("1"):
                 break
-            tell("barrier", phase=phase.name, answer="yes")
-        tell("attempt-ended", exit_code=0 if attempt.startswith("2") else 10, error=reason if attempt[0] == "1" else "")
+            add_event("barrier", phase=phase.name, answer="yes")
+        add_event(
+            "attempt-ended", exit_code=0 if attempt.startswith("2") else 10, error=reason if attempt[0] == "1" else ""
+        )
         now_s += 86400
     return events
 

@@ -1,4 +1,4 @@
-"""The state and the result of a run, as samples."""
+"""Sample states and results of a run."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ def good_result(**changed: Any) -> RunResult:
 
 
 @dataclass
-class Hosts:
-    """Markers of a run whose plan is ``plan``, host by host."""
+class RunMarkers:
+    """A run's plan and the markers on each host."""
 
     plan: Plan
     records: dict[str, list[ActionRecord]] = field(default_factory=dict)
@@ -37,13 +37,13 @@ class Hosts:
     ) -> None:
         self.records.setdefault(host, []).append(ActionRecord(step, attempt, state, code))
 
-    def stands(self) -> Mapping[str, Mapping[ProgressState, tuple[str, ...]]]:
-        return {one.phase.name: one.hosts for one in phase_states(self.plan, self.records)}
+    def hosts_by_state(self) -> Mapping[str, Mapping[ProgressState, tuple[str, ...]]]:
+        return {state.phase.name: state.hosts for state in phase_states(self.plan, self.records)}
 
 
-def in_stop() -> Hosts:
-    """A run in phase stop: one master through, one at work, one whose act died."""
-    hosts = Hosts(builders.plan())
+def run_in_stop_phase() -> RunMarkers:
+    """Return a run in the stop phase: master-1 is done, master-2 is running a step, and master-3's step died."""
+    hosts = RunMarkers(builders.plan())
     for name in hosts.plan.masters:
         hosts.mark(name, "claim.take")
         hosts.mark(name, "stop.hold")
@@ -58,5 +58,5 @@ def claim(silent_s: int | None) -> Claim:
     return Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", silent_s)
 
 
-def outlook_of(hosts: Hosts, claims: Mapping[str, Claim], outage: Outage | None = None) -> StatusSummary:
+def status_summary(hosts: RunMarkers, claims: Mapping[str, Claim], outage: Outage | None = None) -> StatusSummary:
     return summarize_status(hosts.plan, hosts.records, claims, "", outage, 250)

@@ -1,4 +1,4 @@
-"""What a restore costs, as people and programs read it."""
+"""Text and JSON output of the data that a restore loses."""
 
 from __future__ import annotations
 
@@ -46,18 +46,18 @@ def plan(cost: Cost) -> Plan:
     return builders.plan().model_copy(update={"cost": cost})
 
 
-def section(text: str) -> str:
-    """The part of the printed plan that tells the cost."""
+def cost_section(text: str) -> str:
+    """Return the section of a printed plan that describes the data loss."""
     return text[text.index("What it costs") : text.index("Before you confirm")]
 
 
 @pytest.mark.parametrize("width", [80, 120])
-def test_like_a_diff(printed: Printed, width: int) -> None:
-    assert_golden(f"cost-{width}.txt", section(printed(print_plan, plan(COST), width=width)))
+def test_cost_matches_golden_file(printed: Printed, width: int) -> None:
+    assert_golden(f"cost-{width}.txt", cost_section(printed(print_plan, plan(COST), width=width)))
 
 
-def test_every_object_on_a_line_of_its_own(printed: Printed) -> None:
-    text = section(printed(print_plan, plan(COST), rows=ROWS, width=200))
+def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
+    text = cost_section(printed(print_plan, plan(COST), resource_costs=ROWS, width=200))
     lines = [line.strip() for line in text.splitlines() if line.startswith("    ")]
     assert lines == [
         "+ configmaps shop/cart",
@@ -74,37 +74,37 @@ def test_every_object_on_a_line_of_its_own(printed: Printed) -> None:
     ]
 
 
-def test_where_nothing_was_compared_it_says_why(printed: Printed) -> None:
-    text = section(printed(print_plan, plan(Cost(reason="no member answers")), width=200))
-    assert "compared  nothing: no member answers" in text
+def test_skipped_comparison_shows_reason(printed: Printed) -> None:
+    text = cost_section(printed(print_plan, plan(Cost(reason="no member responds")), width=200))
+    assert "compared  nothing: no member responds" in text
     assert "objects" not in text
 
 
-def test_where_nothing_has_changed_it_says_so(printed: Printed) -> None:
-    text = section(printed(print_plan, plan(COST.model_copy(update={"resources": ()})), width=200))
+def test_absence_of_changes_is_stated(printed: Printed) -> None:
+    text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": ()})), width=200))
     assert "nothing was created, changed or deleted since" in text
 
 
-def test_disks_that_moved_since_are_named(printed: Printed) -> None:
+def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
     new, old = Changes(total=1, names=("csi-new",)), Changes(total=1, names=("csi-old",))
     moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
-    text = section(printed(print_plan, plan(COST.model_copy(update={"resources": moved})), width=200))
+    text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": moved})), width=200))
     assert "nothing will detach (do it at the storage provider): csi-new" in text
     assert "count as attached (delete these VolumeAttachments): csi-old" in text
 
 
-def test_another_history_is_told(printed: Printed) -> None:
+def test_diverged_history_is_reported(printed: Printed) -> None:
     text = printed(print_plan, plan(COST.model_copy(update={"one_history": False})), width=200)
     assert "is not a later state of this snapshot" in text
 
 
-def test_json_has_the_namespaces_and_the_saved_plan_has_not() -> None:
-    made = plan(COST)
-    document = json.loads(plan_json(made, ROWS).model_dump_json())
+def test_namespaces_are_in_json_but_not_in_saved_plan() -> None:
+    restore = plan(COST)
+    document = json.loads(plan_json(restore, ROWS).model_dump_json())
     assert [(row["resource"], row["namespace"]) for row in document["cost"]["resources"]] == [
         (row.resource, row.namespace) for row in ROWS
     ]
     assert document["cost"]["resources"][0]["created"]["names"] == ["shop/cart", "shop/prices", "shop/rates"]
     assert document["cost"]["lost_s"] == 3726
-    assert Plan.model_validate_json(canonical_json(made)) == made
-    assert 'namespace":"shop' not in canonical_json(made)
+    assert Plan.model_validate_json(canonical_json(restore)) == restore
+    assert 'namespace":"shop' not in canonical_json(restore)

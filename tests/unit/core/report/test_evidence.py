@@ -1,4 +1,4 @@
-"""What a restored cluster holds, as people and as programs read it."""
+"""Text and JSON output of what a restored cluster contains."""
 
 from __future__ import annotations
 
@@ -13,30 +13,32 @@ from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import RunResult
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
-from tests.unit.core.report.sample_evidence import COUNTS, SNAPSHOT, R, evidence, member
+from tests.unit.core.report.sample_evidence import COUNTS, REVISION, SNAPSHOT, evidence, member
 
 
-def test_evidence(printed: Printed) -> None:
+def test_evidence_matches_golden_files(printed: Printed) -> None:
     for width in (80, 120):
         text = printed(print_evidence, restored_state(SNAPSHOT), evidence(), width=width)
         assert_golden(f"evidence-{width}.txt", text)
 
 
-def test_a_member_that_tells_nothing_and_one_with_another_id(printed: Printed) -> None:
-    silent = MemberEvidence(host="master-2", member="etcd1", id_predicted="abc")
-    odd = member(0, id="1234", alarms=("NOSPACE",), compacted_revision=R + 10, keys_then=None)
-    found = evidence(members=(odd, silent), resources=(), stale=(), missing=("the keys could not be read: no",))
-    assert_golden("evidence-odd.txt", printed(print_evidence, restored_state(SNAPSHOT), found, width=100))
+def test_unreachable_member_and_unexpected_member_id(printed: Printed) -> None:
+    unreachable = MemberEvidence(host="master-2", member="etcd1", id_predicted="abc")
+    unexpected = member(0, id="1234", alarms=("NOSPACE",), compacted_revision=REVISION + 10, keys_then=None)
+    sample = evidence(
+        members=(unexpected, unreachable), resources=(), stale=(), missing=("the keys could not be read: no",)
+    )
+    assert_golden("evidence-odd.txt", printed(print_evidence, restored_state(SNAPSHOT), sample, width=100))
 
 
-def test_nothing_could_be_read(printed: Printed) -> None:
-    found = Evidence(revision=R, snapshot_keys=3, missing=("master-1: no answer",))
-    text = printed(print_evidence, restored_state(SNAPSHOT), found)
+def test_unreadable_evidence_shows_reason(printed: Printed) -> None:
+    sample = Evidence(revision=REVISION, snapshot_keys=3, missing=("master-1: no answer",))
+    text = printed(print_evidence, restored_state(SNAPSHOT), sample)
     assert "not read  master-1: no answer" in text
-    assert evidence_lines(found) == (("not read", "master-1: no answer"),)
+    assert evidence_lines(sample) == (("not read", "master-1: no answer"),)
 
 
-def test_many_resources_are_cut() -> None:
+def test_long_resource_list_is_truncated() -> None:
     rows = tuple(
         ResourceEvidence(resource=f"kind-{number}", before=None, snapshot=0, now=number) for number in range(30)
     )
@@ -47,16 +49,16 @@ def test_many_resources_are_cut() -> None:
     assert lines[-1] == ("1 resource with equal numbers", "-", "0", "0")
 
 
-def test_without_node_leases_no_node_is_called_dead() -> None:
+def test_no_node_is_stale_without_node_leases() -> None:
     etcd = builders.masters()["master-1"].member.config
     assert etcd is not None
-    census = KeyCensus("/registry/", R)
+    census = KeyCensus("/registry/", REVISION)
     census.add(b"/registry/minions/w1", 5)
     assert census.stale_objects("master-1", etcd) == ()
 
 
-def test_what_nobody_compared_is_unknown_before() -> None:
-    census = KeyCensus("/registry/", R)
+def test_previous_count_is_unknown_without_comparison() -> None:
+    census = KeyCensus("/registry/", REVISION)
     census.add(b"/registry/pods/a/b", 5)
     uncompared = (ResourceCount(resource="nodes", snapshot=2, live=None),)
     assert [(row.resource, row.before, row.snapshot, row.now) for row in census.resource_counts(uncompared)] == [

@@ -1,4 +1,4 @@
-"""The answers of a fleet: the table, and the XML for CI."""
+"""Fleet results as a table and as JUnit XML."""
 
 from __future__ import annotations
 
@@ -39,17 +39,17 @@ RESULTS = (
 
 
 def test_table(printed: Printed) -> None:
-    found = sort_worst_last(RESULTS)
-    table = printed(print_rows, fleet_rows(found), width=120)
-    assert_golden("fleet.txt", table + printed(print_lines, (fleet_footer(found),), width=120))
+    results = sort_worst_last(RESULTS)
+    table = printed(print_rows, fleet_rows(results), width=120)
+    assert_golden("fleet.txt", table + printed(print_lines, (fleet_footer(results),), width=120))
 
 
-def test_a_cluster_that_says_nothing_has_its_row() -> None:
+def test_cluster_without_message_has_row() -> None:
     assert list(fleet_rows([result("prod-1", "", 1)]))[1] == ("prod-1", ClusterVerdict.FAILED, "", "")
 
 
-def test_exit_codes_make_the_verdict() -> None:
-    """A blocked, halted or unproven cluster has answered; one that nobody could ask has not."""
+def test_exit_code_determines_verdict() -> None:
+    """A blocked, halted or unproven cluster is BAD; a cluster that could not be examined is FAILED."""
     assert {code: verdict_for_exit_code(code) for code in (0, 1, 3, 4, 10, 11, 12, 20, 64)} == {
         0: ClusterVerdict.GOOD,
         **dict.fromkeys((3, 10, 20), ClusterVerdict.BAD),
@@ -57,7 +57,7 @@ def test_exit_codes_make_the_verdict() -> None:
     }
 
 
-def test_report_for_ci() -> None:
+def test_junit_xml() -> None:
     suite = Xml.fromstring(junit_xml("verify", RESULTS))
     assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("4", "1", "1")
     assert [case.get("name") for case in suite if case.find("failure") is not None] == ["prod-2"]

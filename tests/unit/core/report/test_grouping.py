@@ -1,4 +1,4 @@
-"""What is printed about two hundred workers fits a screen, and says of whom."""
+"""Output about 200 workers is grouped so that it fits on a screen and still names hosts."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ from tests.unit.adapters.screen.plain_screen import Screen
 WORKERS = tuple(f"worker-{number}" for number in range(1, 201))
 
 
-def test_few() -> None:
+def test_truncate_list() -> None:
     assert truncate_list([str(number) for number in range(10)])[-1] == "9"
     assert truncate_list([str(number) for number in range(1210)])[9:] == ("9", "and 1,200 more")
 
 
-def test_a_verbose_plan_shows_alike_commands_once(printed: Printed) -> None:
+def test_verbose_plan_shows_similar_commands_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200, batch="25%"))
-    two = builders.plan(builders.inventory(workers=2))
-    text, short = (printed(print_plan, it, verbose=1, width=200) for it in (plan, two))
+    small_plan = builders.plan(builders.inventory(workers=2))
+    text, short = (printed(print_plan, shown_plan, verbose=1, width=200) for shown_plan in (plan, small_plan))
     assert len(text.splitlines()) <= len(short.splitlines()) + 2
     assert "look master-1: workers/is_node_ready.sh " in text
     assert "look master-1: (199 more, each with another worker's name)" in text
@@ -42,17 +42,17 @@ def test_a_verbose_plan_shows_alike_commands_once(printed: Printed) -> None:
 
 
 def finding(host: str, what: str, severity: Severity = Severity.WARN) -> Finding:
-    return Finding(name="worker-silent", severity=severity, host=host, what=what, remedy="mend it")
+    return Finding(name="worker-silent", severity=severity, host=host, what=what, remedy="repair it")
 
 
-def test_findings_in_the_same_words_stand_together(printed: Printed) -> None:
+def test_identical_findings_are_grouped(printed: Printed) -> None:
     text = printed(print_findings, [finding(name, "no answer") for name in WORKERS], WORKERS, width=120)
     assert len(text.splitlines()) < 8
     assert "worker-3 and 197 more" in text
     assert "200 warnings; 0 of 200 hosts are fine." in text
 
 
-def test_of_many_warnings_the_first_and_of_blockers_all(printed: Printed) -> None:
+def test_warnings_are_truncated_but_blockers_are_not(printed: Printed) -> None:
     warnings = [finding(name, f"{name}: no answer") for name in WORKERS]
     text = printed(print_findings, warnings, width=200)
     assert text.count("no answer") == 10
@@ -61,7 +61,7 @@ def test_of_many_warnings_the_first_and_of_blockers_all(printed: Printed) -> Non
     assert printed(print_findings, blockers, width=200).count("no answer") == 200
 
 
-def test_status_tells_the_same_reason_once(printed: Printed) -> None:
+def test_status_shows_repeated_reason_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200))
     records = {name: [ActionRecord("claim.take", 1, ActionState.ENDED, 0)] for name in plan.masters}
     records |= {name: [ActionRecord("workers.restart", 1, ActionState.RUNNING, None)] for name in WORKERS[:120]}
@@ -70,21 +70,21 @@ def test_status_tells_the_same_reason_once(printed: Printed) -> None:
     assert text.count("is running") == 1
 
 
-def test_an_error_names_the_first_failures() -> None:
+def test_error_lists_only_first_failures() -> None:
     step = builders.plan().phases[0].steps[0]
-    ends = [
+    results = [
         StepResult(
             step.model_copy(update={"id": f"workers.restart/{name}", "host": name}), False, ProbeAnswer.NO, "not ready"
         )
         for name in WORKERS
     ]
-    error = step_failure_error(PhaseName.WORKERS, ends, builders.RUN)
+    error = step_failure_error(PhaseName.WORKERS, results, builders.RUN)
     assert isinstance(step, Step)
     assert error.message.count("not ready") == 10
     assert error.message.endswith("\n  and 190 more")
 
 
-def test_the_screen_shows_those_that_take_longest(clock: ManualClock) -> None:
+def test_live_screen_shows_slowest_hosts(clock: ManualClock) -> None:
     with LiveReporter(_terminal(), clock) as reporter:
         reporter.phase("workers", "restart the workers", WORKERS)
         for host in reversed(WORKERS[:100]):
@@ -95,18 +95,18 @@ def test_the_screen_shows_those_that_take_longest(clock: ManualClock) -> None:
     assert lines[-1] == "0 of 200 hosts done, 0 of them failed; 100 running; 190 not shown"
 
 
-def test_the_heartbeat_names_those_that_take_longest(screen: Screen) -> None:
+def test_heartbeat_lists_slowest_hosts(screen: Screen) -> None:
     screen.reporter.phase("workers", "restart the workers", WORKERS)
     for host in WORKERS:
         screen.reporter.step(host, f"workers.restart/{host}", "acting", "reboot")
     screen.lines()
-    said = screen.tick(30)
-    assert len(said) == 11
-    assert said[-1].endswith("and 190 more")
+    lines = screen.tick(30)
+    assert len(lines) == 11
+    assert lines[-1].endswith("and 190 more")
 
 
 @pytest.mark.parametrize(("batch", "poll_s"), [(1, 2.0), (20, 2.0), ("25%", 5.0), (200, 20.0)])
-def test_masters_are_asked_ten_times_a_second_at_most(batch: int | str, poll_s: float) -> None:
+def test_masters_are_queried_at_most_ten_times_per_second(batch: int | str, poll_s: float) -> None:
     cluster = builders.inventory(workers=200, batch=batch)
     phase = WorkerRestartPlanner(cluster, builders.masters(), KUBLR, builders.RUN, with_masters=False).phase()
     assert {step.done_if.poll_s for step in phase.steps if step.done_if} == {poll_s}

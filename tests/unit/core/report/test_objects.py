@@ -1,4 +1,4 @@
-"""Objects of snapshots as people read them."""
+"""Text output of the differences between snapshots' objects."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ROWS = (
 )
 
 
-def test_changed_fields_are_below_their_object() -> None:
+def test_changed_fields_are_listed_under_their_object() -> None:
     fields = (
         FieldChange(path="data.tea", old="3", new=None),
         FieldChange(path="data.conf", old="a\nb\nc", new="a\n  \x1b[2Jx\nc"),

@@ -1,4 +1,4 @@
-"""The report of a run: one document, from which the pages for people and for a ticket are made."""
+"""The run report and its HTML and Markdown pages."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ from orchestrator.core.text import format_utc
 from tests.support import builders
 from tests.unit.core.report.sample_report import BEGAN_S, PROOF, history, report_of
 
-NASTY = "</title><script>alert(1)</script> | `x` \x1b[2J"
-WHY = "exit 1: Failed to restart kubelet.service: the unit depends on a mount that timed out after 90 s; " * 3
+HOSTILE_TEXT = "</title><script>alert(1)</script> | `x` \x1b[2J"
+LONG_REASON = "exit 1: Failed to restart kubelet.service: the unit depends on a mount that timed out after 90 s; " * 3
 
 
-class Reader(HTMLParser):
-    """Collects tags, and what the page would load from elsewhere."""
+class PageParser(HTMLParser):
+    """Collects a page's tags, and the attributes that load resources or run scripts."""
 
     def __init__(self, text: str) -> None:
         super().__init__()
@@ -47,17 +47,17 @@ class Reader(HTMLParser):
         self.loads += [name for name, _ in attrs if name in ("src", "href") or name.startswith("on")]
 
 
-def test_the_page_needs_nothing_else() -> None:
-    read = Reader(render_report(read_templates(), HTML_TEMPLATE, report_of(builders.plan())))
-    assert not {"script", "link", "iframe", "img"} & set(read.tags)
-    assert read.loads == []
-    assert read.tags.count("svg") == 5
+def test_html_page_is_self_contained() -> None:
+    page = PageParser(render_report(read_templates(), HTML_TEMPLATE, report_of(builders.plan())))
+    assert not {"script", "link", "iframe", "img"} & set(page.tags)
+    assert page.loads == []
+    assert page.tags.count("svg") == 5
 
 
-def test_what_hosts_say_is_text() -> None:
-    report = report_of(builders.plan(), NASTY)
+def test_host_output_is_escaped() -> None:
+    report = report_of(builders.plan(), HOSTILE_TEXT)
     text = render_report(read_templates(), HTML_TEMPLATE, report)
-    assert "script" not in Reader(text).tags
+    assert "script" not in PageParser(text).tags
     assert html.escape("</title><script>alert(1)</script>") in text
     assert "\x1b" not in text
     markdown = render_report(read_templates(), MARKDOWN_TEMPLATE, report)
@@ -65,32 +65,34 @@ def test_what_hosts_say_is_text() -> None:
     assert "\x1b" not in markdown
 
 
-def test_tables_in_markdown_are_whole() -> None:
-    lines = render_report(read_templates(), MARKDOWN_TEMPLATE, report_of(builders.plan(), NASTY)).splitlines()
-    for before, line in pairwise(lines):
-        if before.startswith("|") and line.startswith("|"):
-            assert len(re.findall(r"(?<!\\)\|", before)) == len(re.findall(r"(?<!\\)\|", line)), line
+def test_markdown_table_rows_have_equal_column_counts() -> None:
+    lines = render_report(read_templates(), MARKDOWN_TEMPLATE, report_of(builders.plan(), HOSTILE_TEXT)).splitlines()
+    for previous, line in pairwise(lines):
+        if previous.startswith("|") and line.startswith("|"):
+            assert len(re.findall(r"(?<!\\)\|", previous)) == len(re.findall(r"(?<!\\)\|", line)), line
 
 
-def test_the_report_tells_all_attempts_and_the_whole_outage() -> None:
-    found = report_of(builders.plan())
-    assert [(it.attempt, it.exit_code) for it in found.attempts] == [("1-5f1c0a", 10), ("2-77ab01", 0)]
-    assert found.outage_s is not None
-    assert found.outage_s > 86400
-    assert found.sentence == "restored: every member is proven to hold the snapshot"
-    assert read_report(found.model_dump_json().encode()) == found
+def test_report_covers_all_attempts_and_whole_outage() -> None:
+    report = report_of(builders.plan())
+    assert [(attempt.attempt, attempt.exit_code) for attempt in report.attempts] == [("1-5f1c0a", 10), ("2-77ab01", 0)]
+    assert report.outage_s is not None
+    assert report.outage_s > 86400
+    assert report.sentence == "restored: every member is proven to hold the snapshot"
+    assert read_report(report.model_dump_json().encode()) == report
 
 
-def test_an_attempt_that_failed_says_where_and_why() -> None:
+def test_failed_attempt_shows_phase_and_reason() -> None:
     plan = builders.plan()
     events = history(plan, reason="exit 1: no space left")
-    first = events[: next(number for number, it in enumerate(events) if it["kind"] == "attempt-ended") + 1]
-    found = make_report(plan, first, "2026-11-22T04:00:00Z", BEGAN_S + 500)
-    assert (found.is_complete, found.sentence) == (False, "stopped in 7/13 keep: exit 1: no space left")
-    assert "it goes on" in render_report(read_templates(), HTML_TEMPLATE, found)
+    first_attempt = events[
+        : next(number for number, event in enumerate(events) if event["kind"] == "attempt-ended") + 1
+    ]
+    report = make_report(plan, first_attempt, "2026-11-22T04:00:00Z", BEGAN_S + 500)
+    assert (report.is_complete, report.sentence) == (False, "stopped in 7/13 keep: exit 1: no space left")
+    assert "</b>ongoing" in render_report(read_templates(), HTML_TEMPLATE, report)
 
 
-def test_a_page_of_hundreds_of_workers_is_small() -> None:
+def test_page_for_200_workers_is_small() -> None:
     plan = builders.plan(builders.inventory(masters=5, workers=200))
     text = render_report(read_templates(), HTML_TEMPLATE, report_of(plan))
     assert len(text.encode()) < 300_000
@@ -98,7 +100,7 @@ def test_a_page_of_hundreds_of_workers_is_small() -> None:
 
 
 def longest_history(plan: Plan) -> Iterator[Event]:
-    """Three attempts. In the first two every worker fails, each in its own words."""
+    """Yield the events of three attempts. In the first two, every worker fails with a different message."""
     now_s = BEGAN_S
     for attempt in ("1-5f1c0a", "2-77ab01", "3-90cd02"):
         fails = attempt[0] != "3"
@@ -108,51 +110,65 @@ def longest_history(plan: Plan) -> Iterator[Event]:
             for number, step in enumerate(phase.steps):
                 now_s += 1
                 ended = {"kind": "step-ended", "step": step.id, "attempt": attempt}
-                why = {"ok": False, "reason": f"{number}: {WHY}"} if fails and phase.name == "workers" else {"ok": True}
+                outcome = (
+                    {"ok": False, "reason": f"{number}: {LONG_REASON}"}
+                    if fails and phase.name == "workers"
+                    else {"ok": True}
+                )
                 yield {"at_utc": format_utc(now_s), "kind": "step-started", "step": step.id, "attempt": attempt}
-                yield {"at_utc": format_utc(now_s + 1), **ended, **why}
+                yield {"at_utc": format_utc(now_s + 1), **ended, **outcome}
             if fails and phase.name == "workers":
                 break
-        yield {"at_utc": format_utc(now_s + 2), "kind": "attempt-ended", "exit_code": 10 * fails, "error": WHY * fails}
+        yield {
+            "at_utc": format_utc(now_s + 2),
+            "kind": "attempt-ended",
+            "exit_code": 10 * fails,
+            "error": LONG_REASON * fails,
+        }
 
 
-def test_the_longest_run_gives_small_pages() -> None:
+def test_pages_of_longest_run_are_small() -> None:
     """Seven masters, 200 workers that fail twice, and a warning for each."""
     plan = builders.plan(builders.inventory(masters=7, workers=200))
-    warned = [
-        Finding(name="worker-silent", severity=Severity.WARN, host=it.name, what=f"{it.address}: {WHY}", remedy="")
-        for it in plan.inventory.workers
+    warnings = [
+        Finding(
+            name="worker-silent",
+            severity=Severity.WARN,
+            host=worker.name,
+            what=f"{worker.address}: {LONG_REASON}",
+            remedy="",
+        )
+        for worker in plan.inventory.workers
     ]
-    plan = plan.model_copy(update={"findings": tuple(warned)})
+    plan = plan.model_copy(update={"findings": tuple(warnings)})
     end = AttemptResult(RunResult(proof=PROOF), 251.0)
     report = make_report(plan, tuple(longest_history(plan)), "2026-11-22T04:00:00Z", BEGAN_S + 9000, end=end)
     assert len(render_report(read_templates(), HTML_TEMPLATE, report).encode()) < 300_000
-    assert (
-        len(render_report(read_templates(), MARKDOWN_TEMPLATE, report).encode()) < 65_000
-    )  # more does not fit into a ticket
+    # A longer text does not fit in a ticket.
+    assert len(render_report(read_templates(), MARKDOWN_TEMPLATE, report).encode()) < 65_000
 
 
-def test_a_day_between_two_attempts_is_drawn_short() -> None:
+def test_timeline_compresses_idle_time_between_attempts() -> None:
     scale = build_scale((0.0, 30.0, 86430.0, 86460.0))
     assert scale.position(30.0) == pytest.approx(30 / (60 + MAX_IDLE_S) * TIMELINE_WIDTH)
     assert (scale.position(0.0), scale.position(86460.0)) == (0.0, TIMELINE_WIDTH)
     assert build_scale(()).position(5.0) == TIMELINE_WIDTH
 
 
-def test_every_bar_is_on_the_page() -> None:
+def test_timeline_bars_are_within_page() -> None:
     _, bars = build_timeline(report_of(builders.plan()))
-    assert all(0 <= bar.x <= TIMELINE_WIDTH and bar.width > 0 for found in bars.values() for bar in found)
+    assert all(0 <= bar.x <= TIMELINE_WIDTH and bar.width > 0 for host_bars in bars.values() for bar in host_bars)
     assert {bar.kind for bar in bars["master-1"]} >= {"prepare", "stop", "data", "start", "failed"}
 
 
-def test_without_the_laptop_the_hosts_tell_the_story() -> None:
-    """A reboot leaves no end of its step."""
+def test_report_can_be_built_from_host_markers_alone() -> None:
+    """A reboot step leaves no end marker."""
     plan = builders.plan()
     events = sort_events(marker_events("worker-1", "1795317000 workers.restart/1-a/started", ()))
-    found = make_report(plan, events, "2026-11-22T04:00:00Z", BEGAN_S + 500, is_done=True)
-    assert found.is_complete
-    assert [(it.step, it.ok) for it in found.steps] == [("workers.restart", True)]
-    assert "unknown" in render_report(read_templates(), HTML_TEMPLATE, found)
+    report = make_report(plan, events, "2026-11-22T04:00:00Z", BEGAN_S + 500, is_done=True)
+    assert report.is_complete
+    assert [(step.step, step.ok) for step in report.steps] == [("workers.restart", True)]
+    assert "unknown" in render_report(read_templates(), HTML_TEMPLATE, report)
 
 
 def test_markdown_names_the_snapshot_and_its_sha256():

@@ -1,4 +1,4 @@
-"""A recovery as people and programs read it."""
+"""Text and JSON output of an object recovery."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.support.screens import Printed, assert_golden
 PASSWORD = {"data": {"password": "hunter2"}}
 
 
-def item(resource: str, name: str, fate: RecoveryAction = RecoveryAction.CREATE, why: str = "") -> RecoveryItem:
+def item(resource: str, name: str, action: RecoveryAction = RecoveryAction.CREATE, reason: str = "") -> RecoveryItem:
     namespace = "" if resource in ("namespaces", "persistentvolumes") else "shop"
-    return RecoveryItem(ObjectKey(resource, namespace, name), fate, why, PASSWORD)
+    return RecoveryItem(ObjectKey(resource, namespace, name), action, reason, PASSWORD)
 
 
-GONE = RecoveryPlan(
+DELETED_NAMESPACE = RecoveryPlan(
     sort_for_writing(
         (
             item("deployments", "web"),
@@ -38,7 +38,7 @@ GONE = RecoveryPlan(
     ),
     {},
 )
-LATE = RecoveryPlan(
+WITH_PROBLEMS = RecoveryPlan(
     (
         item("ingress", "web"),
         item(
@@ -50,17 +50,20 @@ LATE = RecoveryPlan(
 )
 
 
-def test_a_plan_names_what_it_creates_in_order(printed: Printed) -> None:
-    lines = tuple(recovery_lines("/backups/prod-1-20261122T020000Z.db", "prod-1", GONE))
+def test_plan_lists_objects_in_creation_order(printed: Printed) -> None:
+    lines = tuple(recovery_lines("/backups/prod-1-20261122T020000Z.db", "prod-1", DELETED_NAMESPACE))
     text = printed(print_pairs, lines, width=120)
     assert_golden("recovery-120.txt", text)
     assert "hunter2" not in text
 
 
-def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
+def test_object_with_reason_gets_own_line(printed: Printed) -> None:
     text = printed(
         print_pairs,
-        (*recovery_lines("a.db", "prod-1", LATE), *recovery_result_lines(LATE, RecoveryOutcome(LATE.rejections))),
+        (
+            *recovery_lines("a.db", "prod-1", WITH_PROBLEMS),
+            *recovery_result_lines(WITH_PROBLEMS, RecoveryOutcome(WITH_PROBLEMS.rejections)),
+        ),
         width=200,
     )
     assert "configmaps shop/flags: data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit\n" in text
@@ -69,10 +72,10 @@ def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
     assert "recovered   0 of 1 object\n" in text
 
 
-def test_json_has_every_object_and_no_value() -> None:
-    found = recovery_json("a.db", "prod-1", LATE, RecoveryOutcome(LATE.rejections))
-    assert (found.kind, found.written, len(found.objects)) == ("recovery", 0, 3)
-    first = found.objects[0]
+def test_json_lists_every_object_without_values() -> None:
+    document = recovery_json("a.db", "prod-1", WITH_PROBLEMS, RecoveryOutcome(WITH_PROBLEMS.rejections))
+    assert (document.kind, document.written, len(document.objects)) == ("recovery", 0, 3)
+    first = document.objects[0]
     assert (first.resource, first.name, first.fate, first.refused) == ("ingress", "web", "create", first.failed)
-    assert "hunter2" not in found.model_dump_json()
-    assert recovery_json("a.db", "prod-1", GONE).written is None
+    assert "hunter2" not in document.model_dump_json()
+    assert recovery_json("a.db", "prod-1", DELETED_NAMESPACE).written is None

@@ -1,4 +1,4 @@
-"""What `status` says first, in every phase: how far the run is, what does not serve, and each way on."""
+"""The summary of `status` in each phase: progress, what is down, and the operator's choices."""
 
 from __future__ import annotations
 
@@ -17,24 +17,28 @@ DOWN = Outage(began_s=1000.0)
 BEFORE, PAST = "before the point of no return", "past the point of no return"
 
 
-def reached(phase: PhaseName, plan: Plan = PLAN) -> dict[str, list[ActionRecord]]:
-    """The markers of a run that stopped after the first step of a phase."""
+def records_until(phase: PhaseName, plan: Plan = PLAN) -> dict[str, list[ActionRecord]]:
+    """Return the markers of a run that stopped after the first step of ``phase``."""
     records: dict[str, list[ActionRecord]] = {}
-    for it in plan.phases:
-        steps = it.steps if it.name is not phase else [step for step in it.steps if step.name == it.steps[0].name]
+    for current in plan.phases:
+        steps = (
+            current.steps
+            if current.name is not phase
+            else [step for step in current.steps if step.name == current.steps[0].name]
+        )
         for step in steps:
             records.setdefault(step.host, []).append(ActionRecord(step.name, 1, ActionState.ENDED, 0))
-        if it.name is phase:
+        if current.name is phase:
             return records
     raise AssertionError(phase)
 
 
-def seen(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
-    return summarize_status(PLAN, reached(phase), {}, "", outage, 1250.0)
+def summary_in(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
+    return summarize_status(PLAN, records_until(phase), {}, "", outage, 1250.0)
 
 
 @pytest.mark.parametrize(
-    ("phase", "sentence", "ways"),
+    ("phase", "sentence", "commands"),
     [
         ("claim", f"STOPPED after 1/13 claim, {BEFORE}; nothing was stopped; old data in place", ("resume", "abort")),
         (
@@ -60,23 +64,23 @@ def seen(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
         ),
     ],
 )
-def test_a_stopped_restore(phase: str, sentence: str, ways: tuple[str, ...]) -> None:
-    found = seen(PhaseName(phase))
-    assert found.sentence == sentence
-    assert tuple(way.command.words for way in found.choices) == tuple((way, builders.RUN) for way in ways)
-    assert all(way.meaning for way in found.choices)
+def test_summary_of_stopped_restore(phase: str, sentence: str, commands: tuple[str, ...]) -> None:
+    summary = summary_in(PhaseName(phase))
+    assert summary.sentence == sentence
+    assert tuple(choice.command.words for choice in summary.choices) == tuple((name, builders.RUN) for name in commands)
+    assert all(choice.meaning for choice in summary.choices)
 
 
-def test_without_times_no_duration_is_made_up() -> None:
-    assert "; etcd is down on 3 masters; " in seen(PhaseName.KEEP, None).sentence
+def test_duration_is_omitted_without_timestamps() -> None:
+    assert "; etcd is down on 3 masters; " in summary_in(PhaseName.KEEP, None).sentence
 
 
-def test_a_hold_alone_stops_nothing() -> None:
-    assert "nothing was stopped" in seen(PhaseName.STOP, None).sentence
+def test_hold_alone_stops_nothing() -> None:
+    assert "nothing was stopped" in summary_in(PhaseName.STOP, None).sentence
 
 
-def test_another_laptop_is_followed_not_taken_over() -> None:
+def test_run_on_another_laptop_suggests_watching() -> None:
     claim = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", 4)
-    found = summarize_status(PLAN, reached(PhaseName.KEEP), {"master-1": claim}, "", DOWN, 1010.0)
-    assert found.sentence.startswith(f"RUNNING in 7/13 keep on {builders.LAPTOP}, {BEFORE}; ")
-    assert [way.command.words for way in found.choices] == [("status", "--watch")]
+    summary = summarize_status(PLAN, records_until(PhaseName.KEEP), {"master-1": claim}, "", DOWN, 1010.0)
+    assert summary.sentence.startswith(f"RUNNING in 7/13 keep on {builders.LAPTOP}, {BEFORE}; ")
+    assert [choice.command.words for choice in summary.choices] == [("status", "--watch")]

@@ -1,4 +1,4 @@
-"""The main screens at three widths, with and without colour: kept as text, to be read by whoever changes them."""
+"""Golden files of the main screens at three widths, with and without colour."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.screens import ManualClock, assert_golden, text_of
 from tests.unit.core.report import sample_findings, sample_run
 
 PLAN = builders.plan(views=builders.masters(3, resolving=False, quorum=True), overrides=frozenset(("quorum-healthy",)))
-"""All phases have something to say: a quorum is overridden, names are missing, workers are rebooted."""
+"""Uses every phase: a quorum is overridden, peer names do not resolve, and workers reboot."""
 NEXT = "orchestrator restore -i prod-1.yml --snapshot etcd.db"
 MIB = 1 << 20
 
@@ -38,10 +38,10 @@ def show_check(console: Console) -> None:
 
 
 def show_status(console: Console) -> None:
-    hosts = sample_run.in_stop()
+    hosts = sample_run.run_in_stop_phase()
     claims = {name: sample_run.claim(75) for name in hosts.plan.masters}
-    found = sample_run.outlook_of(hosts, claims, Outage(0))
-    print_status(console, hosts.plan, hosts.records, claims, "prod-1.yml", found)
+    summary = sample_run.status_summary(hosts, claims, Outage(0))
+    print_status(console, hosts.plan, hosts.records, claims, "prod-1.yml", summary)
 
 
 def show_result(console: Console) -> None:
@@ -71,8 +71,8 @@ SCREENS: dict[str, Callable[[Console], None]] = {
 }
 
 
-def shown(name: str, width: int, *, colour: bool = False) -> str:
-    """What a terminal of that width shows, without the blanks that fill its lines; colours as rich's markup."""
+def render_screen(name: str, width: int, *, colour: bool = False) -> str:
+    """Return a screen at ``width`` columns, without trailing spaces and with colours as Rich markup."""
     console = Console(
         file=io.StringIO(),
         width=width,
@@ -84,27 +84,27 @@ def shown(name: str, width: int, *, colour: bool = False) -> str:
     )
     SCREENS[name](console)
     text = text_of(console)
-    return masked(Text.from_ansi(text).markup if colour else text)
+    return mask_plan_hashes(Text.from_ansi(text).markup if colour else text)
 
 
-def masked(text: str) -> str:
-    """The text without the names of plans, which change with every script that they carry."""
-    for plan in (PLAN, sample_run.in_stop().plan):
+def mask_plan_hashes(text: str) -> str:
+    """Replace the plans' hashes, which change whenever a script does."""
+    for plan in (PLAN, sample_run.run_in_stop_phase().plan):
         text = text.replace(plan.sha256[:12], "PLAN-SHA-256")
     return text
 
 
 @pytest.mark.parametrize("width", [60, 80, 140])
 @pytest.mark.parametrize("name", SCREENS)
-def test_screen(name: str, width: int) -> None:
-    text = shown(name, width)
+def test_screen_matches_golden_file(name: str, width: int) -> None:
+    text = render_screen(name, width)
     assert_golden(f"{name}-{width}.txt", text)
     too_long = [line for line in text.splitlines() if len(line) > width]
     assert [line for line in too_long if not re.search(r"\S{21}|orchestrator ", line)] == []  # paths and commands
 
 
 @pytest.mark.parametrize("name", SCREENS)
-def test_colour_adds_nothing_but_colour(name: str) -> None:
-    marked = shown(name, 80, colour=True)
-    assert Text.from_markup(marked).plain.rstrip() == shown(name, 80).rstrip()
+def test_colour_does_not_change_text(name: str) -> None:
+    marked = render_screen(name, 80, colour=True)
+    assert Text.from_markup(marked).plain.rstrip() == render_screen(name, 80).rstrip()
     assert_golden(f"{name}-80-colours.txt", marked)

@@ -1,4 +1,4 @@
-"""What a run has left down, and the command that leads out of a run that cannot finish."""
+"""The components that a run has left down, and the way out of a run that cannot finish."""
 
 import pytest
 
@@ -16,20 +16,20 @@ from orchestrator.etcd.details import Bump
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
 
 TOOL = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
-VIEWS = {name: altered(self_contained(view), tools=(TOOL,)) for name, view in masters(quorum=True).items()}
+FACTS = {name: altered(self_contained(facts), tools=(TOOL,)) for name, facts in masters(quorum=True).items()}
 
 
 def kubeadm_plan():
-    strategy = make_strategy("manual", snapshot_facts(), build_masters(inventory(), VIEWS, RUN), KUBEADM, RUN)
-    phases = RestorePlanner(inventory(), VIEWS, KUBEADM, strategy, RUN, LAPTOP).phases()
-    return plan(views=VIEWS, strategy="manual").model_copy(update={"phases": phases})
+    strategy = make_strategy("manual", snapshot_facts(), build_masters(inventory(), FACTS, RUN), KUBEADM, RUN)
+    phases = RestorePlanner(inventory(), FACTS, KUBEADM, strategy, RUN, LAPTOP).phases()
+    return plan(views=FACTS, strategy="manual").model_copy(update={"phases": phases})
 
 
-def done_until(made, last):
+def done_until(restore, last):
     """Return the markers of masters that have done all steps up to the one named ``last``."""
     records = {}
-    for host in made.masters:
-        names = [step.name for phase in made.phases for step in phase.steps if step.host == host]
+    for host in restore.masters:
+        names = [step.name for phase in restore.phases for step in phase.steps if step.host == host]
         records[host] = [ActionRecord(name, 1, ActionState.ENDED, 0) for name in names[: names.index(last) + 1]]
     return records
 
@@ -48,39 +48,39 @@ def done_until(made, last):
     ],
 )
 def test_components_are_down_from_their_stop_to_their_start(last, down):
-    made = kubeadm_plan()
-    assert still_down(made, done_until(made, last)) == (dict.fromkeys(made.masters, down) if down else {})
+    restore = kubeadm_plan()
+    assert still_down(restore, done_until(restore, last)) == (dict.fromkeys(restore.masters, down) if down else {})
 
 
-def test_master_that_does_not_answer_is_unknown_not_fine():
-    made = kubeadm_plan()
-    records = done_until(made, "stop.pods")
+def test_unreachable_master_is_reported_as_unknown():
+    restore = kubeadm_plan()
+    records = done_until(restore, "stop.pods")
     del records["master-3"]
-    assert down_lines(still_down(made, records)) == (
+    assert down_lines(still_down(restore, records)) == (
         "master-1, master-2: API server, controller-manager, scheduler",
         "master-3: unknown (no answer); the run may have stopped etcd, the API server and the controllers",
     )
 
 
-def test_what_an_earlier_run_has_stopped_stays_down_until_this_one_starts_it():
-    made, before = kubeadm_plan(), {"master-2": ("controllers",)}
-    assert still_down(made, done_until(made, "claim.take"), before) == before
-    assert still_down(made, done_until(made, "api.controllers"), before) == {}
+def test_component_stopped_by_earlier_run_stays_down_until_started():
+    restore, already_down = kubeadm_plan(), {"master-2": ("controllers",)}
+    assert still_down(restore, done_until(restore, "claim.take"), already_down) == already_down
+    assert still_down(restore, done_until(restore, "api.controllers"), already_down) == {}
 
 
 @pytest.mark.parametrize(
     ("quorum", "phase", "command"),
     [(False, "commit", "abort"), (True, "start", "rollback"), (False, "start", "restore")],
 )
-def test_way_out_never_leads_onto_data_without_a_quorum(quorum, phase, command):
+def test_way_out_never_returns_to_data_without_quorum(quorum, phase, command):
     assert way_out_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).words[0] == command
 
 
-def test_late_is_refused_with_the_true_reason():
-    early = plan(views=VIEWS, strategy="manual", bump=Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1))
+def test_late_refusal_gives_specific_reason():
+    early = plan(views=FACTS, strategy="manual", bump=Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1))
     held = done_until(early, "stop.hold")
     assert "has not seen every master held" in late_refusal_reason(early, held, ["master-3"])
     assert late_refusal_reason(early, done_until(early, "stop.processes"), ["master-3"]) == ""
     assert "not a quorum" in late_refusal_reason(early, held, ["master-2", "master-3"])
-    assert "must be stopped first" in late_refusal_reason(plan(views=VIEWS, strategy="manual"), held, ["master-3"])
+    assert "must be stopped first" in late_refusal_reason(plan(views=FACTS, strategy="manual"), held, ["master-3"])
     assert "manual strategy" in late_refusal_reason(plan(), held, ["master-3"])

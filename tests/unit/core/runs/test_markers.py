@@ -1,4 +1,4 @@
-"""The answers of the hosts' shell functions, read."""
+"""Parsing the output of the shell functions that manage markers on hosts."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionR
 from orchestrator.core.runs.markers import PartialUpload, parse_outcomes, parse_settle, parse_upload_state
 
 
-def test_settle_reports_every_act() -> None:
-    answer = (
+def test_settle_reports_every_action() -> None:
+    output = (
         "act stop.unit.kublr 1-a1b2 ended 0\n"
         "act keep.copy 1-a1b2 ended 137\n"
         "act keep.copy 2-c3d4 died -\n"
@@ -17,7 +17,7 @@ def test_settle_reports_every_act() -> None:
         "act commit.verify 12-e5f6 running -\n"
         "settled\n"
     )
-    assert parse_settle(answer) == SettleResult(
+    assert parse_settle(output) == SettleResult(
         (
             ActionRecord("stop.unit.kublr", 1, ActionState.ENDED, 0),
             ActionRecord("keep.copy", 1, ActionState.ENDED, 137),
@@ -26,10 +26,10 @@ def test_settle_reports_every_act() -> None:
             ActionRecord("commit.verify", 12, ActionState.RUNNING),
         )
     )
-    assert parse_settle(answer).ok
+    assert parse_settle(output).ok
 
 
-def test_settle_on_a_fresh_host() -> None:
+def test_settle_on_fresh_host() -> None:
     assert parse_settle("settled\n") == SettleResult()
 
 
@@ -40,7 +40,7 @@ def test_settle_refused() -> None:
     assert not parse_settle("busy unknown\n").ok
 
 
-def test_a_login_shell_may_greet() -> None:
+def test_login_banner_is_ignored() -> None:
     assert parse_settle("Welcome to master-1!\n\nsettled\n") == SettleResult()
     assert parse_outcomes("Welcome to master-1!\nended 0\n hello\n \n") == (
         ActionOutcome(ActionResult.DONE, 0, "hello\n"),
@@ -48,19 +48,19 @@ def test_a_login_shell_may_greet() -> None:
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "output",
     [
         "",
-        "act stop.unit.kublr 1-a1b2 ended 0\n",  # cut before its end
+        "act stop.unit.kublr 1-a1b2 ended 0\n",  # truncated
         "act stop.unit.kublr 1-a1b2 ended\nsettled\n",  # an exit status that was not read must not be overlooked
         "act stop.unit.kublr 1-a1b2 vanished -\nsettled\n",
         "act stop.unit.kublr first ended 0\nsettled\n",
         "act stop.unit.kublr 1-a1b2 ended many\nsettled\n",
     ],
 )
-def test_an_unreadable_settle_is_no_settle(answer: str) -> None:
+def test_malformed_settle_output_raises(output: str) -> None:
     with pytest.raises(ValueError):
-        parse_settle(answer)
+        parse_settle(output)
 
 
 def failed(code: int) -> ActionOutcome:
@@ -72,7 +72,7 @@ FENCED = ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken ove
 
 
 @pytest.mark.parametrize(
-    ("answer", "ends"),
+    ("output", "expected"),
     [
         ("ended 0\n", (DONE,)),
         ("ended 0\n all\n fine\n \n", (ActionOutcome(ActionResult.DONE, 0, "all\nfine\n"),)),
@@ -91,23 +91,23 @@ FENCED = ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken ove
         ("ended 0\nfenced 3-e5f6\n", (DONE, FENCED)),
     ],
 )
-def test_ends_of_acts_that_travelled_together(answer: str, ends: tuple[ActionOutcome, ...]) -> None:
-    assert parse_outcomes(answer) == ends
+def test_outcomes_of_batched_actions(output: str, expected: tuple[ActionOutcome, ...]) -> None:
+    assert parse_outcomes(output) == expected
 
 
-def test_what_an_act_prints_is_never_read_as_an_answer() -> None:
+def test_action_output_is_never_parsed_as_status() -> None:
     (outcome,) = parse_outcomes("ended 1\n log\n ended 0\x85ended 0\n fenced 9-x\n \n")
     assert outcome == ActionOutcome(ActionResult.FAILED, 1, "log\nended 0\x85ended 0\nfenced 9-x\n", "exit status 1")
 
 
-@pytest.mark.parametrize("answer", ["", "ended\n", "ended soon\n", "sh: out of memory\n", "greeting\n ended 0\n"])
-def test_an_unreadable_answer_tells_nothing(answer: str) -> None:
+@pytest.mark.parametrize("output", ["", "ended\n", "ended soon\n", "sh: out of memory\n", "greeting\n ended 0\n"])
+def test_malformed_outcome_raises(output: str) -> None:
     with pytest.raises(ValueError):
-        parse_outcomes(answer)
+        parse_outcomes(output)
 
 
 @pytest.mark.parametrize(
-    ("answer", "stands"),
+    ("output", "expected"),
     [
         ("have 1048576 abcd\n", PartialUpload(1048576, "abcd")),
         ("whole\n", ActionOutcome(ActionResult.DONE, 0)),
@@ -116,7 +116,7 @@ def test_an_unreadable_answer_tells_nothing(answer: str) -> None:
         ("busy\n", ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")),
     ],
 )
-def test_part_and_finish_tell_how_a_push_stands(answer: str, stands: PartialUpload | ActionOutcome) -> None:
-    assert parse_upload_state(answer) == stands
+def test_upload_state_is_parsed(output: str, expected: PartialUpload | ActionOutcome) -> None:
+    assert parse_upload_state(output) == expected
     with pytest.raises(ValueError, match="push"):
         parse_upload_state("")

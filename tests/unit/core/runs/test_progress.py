@@ -1,4 +1,4 @@
-"""What is done, in doubt, left, from the markers on the hosts; and what failures amount to."""
+"""Deriving a run's progress from the hosts' markers, and mapping failures to errors."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ from tests.support.builders import inventory, masters, plan
 
 
 def step(name: str = "keep.copy", host: str = "master-1", *, rerunnable: bool = False, push: bool = False) -> Step:
-    act = Push(path="/x") if push else Exec(argv=("true",))
-    return Step(id=f"{name}/{host}", host=host, title="do it", act=act, rerunnable=rerunnable)
+    action = Push(path="/x") if push else Exec(argv=("true",))
+    return Step(id=f"{name}/{host}", host=host, title="do it", act=action, rerunnable=rerunnable)
 
 
 def record(attempt: int, state: ActionState, exit_code: int | None = None, name: str = "keep.copy") -> ActionRecord:
@@ -57,42 +57,40 @@ ENDED, WAITING, RUNNING, DIED = ActionState.ENDED, ActionState.WAITING, ActionSt
 
 
 @pytest.mark.parametrize(
-    ("records", "before"),
+    ("records", "expected"),
     [
         ((), PriorResult.NEVER),
         ((record(1, WAITING),), PriorResult.NEVER),
         ((record(1, ENDED, 0),), PriorResult.DONE),
         ((record(1, ENDED, 3),), PriorResult.FAILED),
         ((record(1, DIED),), PriorResult.DIED),
-        ((record(1, RUNNING),), PriorResult.DIED),  # not ours: of an attempt that is over
-        ((record(2, ENDED, 0), record(1, DIED)), PriorResult.DONE),  # the newest decides, whatever their order
+        ((record(1, RUNNING),), PriorResult.DIED),  # belongs to an attempt that has ended
+        ((record(2, ENDED, 0), record(1, DIED)), PriorResult.DONE),  # the order of the records is irrelevant
         ((record(2, DIED), record(1, ENDED, 0)), PriorResult.DIED),
         ((record(10, ENDED, 1), record(9, ENDED, 0)), PriorResult.FAILED),
-        ((record(2, WAITING), record(1, ENDED, 0)), PriorResult.DONE),  # the newest that has begun
+        ((record(2, WAITING), record(1, ENDED, 0)), PriorResult.DONE),  # only attempts that started the step count
         ((record(1, ENDED, 0, name="keep.other"),), PriorResult.NEVER),
     ],
 )
-def test_the_newest_attempt_decides(records: tuple[ActionRecord, ...], before: PriorResult) -> None:
-    assert judge_past(step(), records) is before
+def test_newest_attempt_decides(records: tuple[ActionRecord, ...], expected: PriorResult) -> None:
+    assert judge_past(step(), records) is expected
 
 
-@pytest.mark.parametrize("past", list(PriorResult))
+@pytest.mark.parametrize("prior", list(PriorResult))
 @pytest.mark.parametrize(("rerunnable", "push"), [(False, False), (True, False), (False, True)])
-def test_what_died_or_failed_runs_again_only_where_that_is_safe(
-    past: PriorResult, rerunnable: bool, push: bool
-) -> None:
-    said = rerun_refusal(step(rerunnable=rerunnable, push=push), past)
-    assert bool(said) is (past in (PriorResult.DIED, PriorResult.FAILED) and not rerunnable and not push)
-    if said:
-        assert said.startswith(f"it {past} in an earlier attempt")
+def test_dead_or_failed_step_reruns_only_if_safe(prior: PriorResult, rerunnable: bool, push: bool) -> None:
+    refusal = rerun_refusal(step(rerunnable=rerunnable, push=push), prior)
+    assert bool(refusal) is (prior in (PriorResult.DIED, PriorResult.FAILED) and not rerunnable and not push)
+    if refusal:
+        assert refusal.startswith(f"it {prior} in an earlier attempt")
 
 
 def test_steps_of_each_host_keep_their_order() -> None:
     steps = [step("a.x", "m1"), step("a.x", "m2"), step("a.y", "m1")]
-    assert [[it.id for it in steps] for steps in group_by_host(steps)] == [["a.x/m1", "a.y/m1"], ["a.x/m2"]]
+    assert [[planned.id for planned in steps] for steps in group_by_host(steps)] == [["a.x/m1", "a.y/m1"], ["a.x/m2"]]
 
 
-LOOK = Query(host="master-1", call=Exec(argv=("true",)))
+QUERY = Query(host="master-1", call=Exec(argv=("true",)))
 
 
 @pytest.mark.parametrize(
@@ -103,61 +101,63 @@ LOOK = Query(host="master-1", call=Exec(argv=("true",)))
         ((step("claim.take"), step("claim.take", "master-2")), 1),
         ((step("commit.a"), step("commit.b", push=True)), 1),
         ((step("commit.a", push=True), step("commit.b")), 1),
-        ((step("start.a").model_copy(update={"done_if": Probe(looks=(LOOK,), wait_s=9)}), step("start.b")), 1),
-        ((step("start.a").model_copy(update={"done_if": Probe(looks=(LOOK,))}), step("start.b")), 2),
-        ((step("start.a"), step("keep.copy")), 1),  # an earlier attempt has begun it
+        ((step("start.a").model_copy(update={"done_if": Probe(looks=(QUERY,), wait_s=9)}), step("start.b")), 1),
+        ((step("start.a").model_copy(update={"done_if": Probe(looks=(QUERY,))}), step("start.b")), 2),
+        ((step("start.a"), step("keep.copy")), 1),  # an earlier attempt started keep.copy
     ],
 )
-def test_steps_travel_together_unless_something_must_be_seen_between(steps: tuple[Step, ...], number: int) -> None:
+def test_steps_are_batched_unless_a_check_is_needed_between_them(steps: tuple[Step, ...], number: int) -> None:
     records = {"master-1": [record(1, DIED)]}
     assert batchable_step_count(steps, records, time_has_passed=False) == number
 
 
-def test_a_resumed_run_looks_before_each_step_that_has_a_look() -> None:
-    asks = {"done_if": Probe(looks=(LOOK,))}, {"requires": Probe(looks=(LOOK,))}
-    for asked in asks:
-        steps = (step("down.a"), step("down.b").model_copy(update=asked))
+def test_resumed_run_does_not_batch_steps_with_probes() -> None:
+    updates = {"done_if": Probe(looks=(QUERY,))}, {"requires": Probe(looks=(QUERY,))}
+    for update in updates:
+        steps = (step("down.a"), step("down.b").model_copy(update=update))
         assert batchable_step_count(steps, {}, time_has_passed=False) == 2
         assert batchable_step_count(steps, {}, time_has_passed=True) == 1
     assert batchable_step_count((step("down.a"), step("down.b")), {}, time_has_passed=True) == 2
 
 
-def test_the_next_look_at_a_host_travels_with_its_step() -> None:
-    looks = {host: Query(host=host, call=Exec(argv=("test", "-e", "/x"))) for host in ("master-1", "master-2")}
-    barrier, last = Probe(looks=tuple(looks.values())), step("down.b")
+def test_next_query_is_sent_with_preceding_step() -> None:
+    queries = {host: Query(host=host, call=Exec(argv=("test", "-e", "/x"))) for host in ("master-1", "master-2")}
+    barrier, last = Probe(looks=tuple(queries.values())), step("down.b")
     phase = Phase(name=PhaseName.DOWN, title="", steps=(step("down.a"), last, step(host="master-2")), barrier=barrier)
-    assert trailing_query(last, phase) == looks["master-1"]
+    assert trailing_query(last, phase) == queries["master-1"]
     assert trailing_query(phase.steps[0], phase) is None
-    waits = last.model_copy(update={"done_if": Probe(looks=(LOOK,), wait_s=5)})
-    assert trailing_query(waits, phase) == LOOK
-    together = phase.model_copy(update={"barrier": barrier.model_copy(update={"dwell_s": 2})})
-    assert trailing_query(last, together) is None
+    waiting = last.model_copy(update={"done_if": Probe(looks=(QUERY,), wait_s=5)})
+    assert trailing_query(waiting, phase) == QUERY
+    with_dwell = phase.model_copy(update={"barrier": barrier.model_copy(update={"dwell_s": 2})})
+    assert trailing_query(last, with_dwell) is None
     pushed = step("down.b", push=True)
     assert trailing_query(pushed, phase.model_copy(update={"steps": (pushed,)})) is None
 
 
-def test_kubelets_start_at_once_and_members_in_turn() -> None:
+def test_kubelets_start_in_parallel_and_members_staggered() -> None:
     hosts = ("m1", "m2")
     lifts = [step("start.lift", host) for host in hosts]
     admits = [step("start.admit", host).model_copy(update={"in_turn": True}) for host in hosts]
     phase = Phase(name=PhaseName.START, title="", steps=(*lifts, *admits), order=Order.STAGGERED)
     assert list(phase_rounds(phase)) == [(lifts, 0.0), (admits, STAGGER_S)]
-    at_once = phase.model_copy(update={"order": Order.PARALLEL})
-    assert list(phase_rounds(at_once)) == [((*lifts, *admits), 0.0)]
+    parallel = phase.model_copy(update={"order": Order.PARALLEL})
+    assert list(phase_rounds(parallel)) == [((*lifts, *admits), 0.0)]
 
 
 @pytest.mark.parametrize(("size", "sizes"), [(1, [1, 1, 1, 1, 1]), (2, [2, 2, 1]), (5, [5]), (9, [5])])
 def test_batches(size: int, sizes: list[int]) -> None:
     steps = [step(host=f"worker-{number}") for number in range(5)]
     assert [len(batch) for batch in batches(steps, size)] == sizes
-    assert [it for batch in batches(steps, size) for it in batch] == steps
+    assert [planned for batch in batches(steps, size) for planned in batch] == steps
     assert list(batches([], size)) == []
 
 
 FAILED = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 3, "the copy differs\n"))
 LOST = StepResult.from_failed_action(step(host="master-2"), ActionOutcome(ActionResult.LOST, detail="unreachable"))
-TAKEN = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 11, "held by run r0"))
-UNFIT = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "restore.db is not there"}))
+LOCKED = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 11, "held by run r0"))
+UNMET_PRECONDITION = StepResult.from_failed_probe(
+    step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "restore.db is not there"})
+)
 LATE = StepResult.from_failed_probe(
     step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "no answer yet"}), ActionOutcome(ActionResult.DONE, 0)
 )
@@ -167,29 +167,31 @@ WRONG = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.WRONG, {"m
 @pytest.mark.parametrize(
     ("phase", "failures", "error", "code"),
     [
-        (PhaseName.CLAIM, (TAKEN,), LockedError, 11),
-        (PhaseName.CLAIM, (TAKEN, LOST), LockedError, 11),
+        (PhaseName.CLAIM, (LOCKED,), LockedError, 11),
+        (PhaseName.CLAIM, (LOCKED, LOST), LockedError, 11),
         (PhaseName.CLAIM, (LOST,), UnreachableError, 4),
         (PhaseName.CLAIM, (FAILED,), OrchestratorError, 1),
         (PhaseName.KEEP, (FAILED,), HaltedError, 10),
-        (PhaseName.KEEP, (TAKEN,), HaltedError, 10),
+        (PhaseName.KEEP, (LOCKED,), HaltedError, 10),
         (PhaseName.STOP, (LOST,), HaltedError, 10),
         (PhaseName.START, (FAILED,), HaltedError, 10),
-        (PhaseName.START, (UNFIT,), HaltedError, 10),
+        (PhaseName.START, (UNMET_PRECONDITION,), HaltedError, 10),
         (PhaseName.START, (LATE,), UnprovenError, 20),
         (PhaseName.START, (FAILED, WRONG), UnprovenError, 20),
         (PhaseName.START, (WRONG, LOST), HaltedError, 10),
         (PhaseName.WORKERS, (FAILED,), HaltedError, 10),
     ],
 )
-def test_what_failures_amount_to(
+def test_step_failures_map_to_error_and_exit_code(
     phase: PhaseName, failures: tuple[StepResult, ...], error: type[OrchestratorError], code: int
 ) -> None:
-    found = step_failure_error(phase, failures, "r1")
-    assert (type(found), found.exit_code) == (error, code)
-    assert found.message.startswith(one_per_line(phase, [f"{end.step.id}: {end.reason}" for end in failures]))
-    assert ("`status` shows the other ways" in found.message) is (code == 20)
-    assert found.next_step == (suggest_command("status") if code == 11 else suggest_command("resume", "r1"))
+    actual = step_failure_error(phase, failures, "r1")
+    assert (type(actual), actual.exit_code) == (error, code)
+    assert actual.message.startswith(
+        one_per_line(phase, [f"{failure.step.id}: {failure.reason}" for failure in failures])
+    )
+    assert ("`status` shows the other ways" in actual.message) is (code == 20)
+    assert actual.next_step == (suggest_command("status") if code == 11 else suggest_command("resume", "r1"))
 
 
 @pytest.mark.parametrize(
@@ -201,59 +203,59 @@ def test_what_failures_amount_to(
         (PhaseName.START, ProbeAnswer.WRONG, 20),
     ],
 )
-def test_what_a_shut_barrier_amounts_to(phase: PhaseName, answer: ProbeAnswer, code: int) -> None:
-    found = barrier_error(phase, ProbeVerdict(answer, {"master-2": "no quorum"}), "r1")
-    assert (found.exit_code, found.next_step) == (code, suggest_command("resume", "r1"))
-    assert found.message.startswith(f"{phase}: master-2: no quorum")
-    assert ("`status` shows the other ways" in found.message) is (code == 20)
+def test_failed_barrier_maps_to_exit_code(phase: PhaseName, answer: ProbeAnswer, code: int) -> None:
+    error = barrier_error(phase, ProbeVerdict(answer, {"master-2": "no quorum"}), "r1")
+    assert (error.exit_code, error.next_step) == (code, suggest_command("resume", "r1"))
+    assert error.message.startswith(f"{phase}: master-2: no quorum")
+    assert ("`status` shows the other ways" in error.message) is (code == 20)
 
 
-# --- Where a run goes on --------------------------------------------------------------------------------
+# --- Where a run resumes --------------------------------------------------------------------------------
 
 PLAN = plan(inventory(), masters(quorum=True), overrides=frozenset(("quorum-healthy",)))
 ORDER = [phase.name for phase in PLAN.phases]
 
 
-def test_the_phases_stand_in_the_order_of_the_table() -> None:
+def test_phase_order_matches_phase_table() -> None:
     assert ORDER == list(PHASES) == list(PhaseName)
 
 
 @pytest.mark.parametrize("phase", [phase for phase in PLAN.phases if phase.steps], ids=lambda phase: phase.name.value)
-def test_a_run_goes_on_in_the_last_phase_that_has_begun(phase: Phase) -> None:
+def test_run_resumes_in_last_started_phase(phase: Phase) -> None:
     index = PLAN.phases.index(phase)
-    begun = [record(1, ENDED, 0, name=step.name) for earlier in PLAN.phases[:index] for step in earlier.steps] + [
+    started = [record(1, ENDED, 0, name=step.name) for earlier in PLAN.phases[:index] for step in earlier.steps] + [
         record(1, RUNNING, name=PLAN.phases[index].steps[0].name)
     ]
-    assert last_started_phase(PLAN, begun) == index
-    assert last_started_phase(PLAN, begun[::-1]) == index
+    assert last_started_phase(PLAN, started) == index
+    assert last_started_phase(PLAN, started[::-1]) == index
 
 
-def test_a_run_without_markers_begins_at_the_beginning() -> None:
+def test_run_without_markers_starts_at_first_phase() -> None:
     assert last_started_phase(PLAN, ()) == 0
     assert last_started_phase(PLAN, (record(1, ENDED, 0, name="attempt.end"),)) == 0
 
 
-def test_the_first_start_is_the_point_of_no_return() -> None:
-    found = point_of_no_return(PLAN)
-    assert found is not None
-    assert found.name is PhaseName.START
+def test_start_phase_is_point_of_no_return() -> None:
+    phase = point_of_no_return(PLAN)
+    assert phase is not None
+    assert phase.name is PhaseName.START
     assert all(phase.destructive for phase in PLAN.phases[ORDER.index(PhaseName.START) :])
 
 
-def test_a_run_that_came_to_its_end_needs_nothing() -> None:
+def test_run_is_open_until_last_step_is_done() -> None:
     done: dict[str, list[ActionRecord]] = {}
     for phase in PLAN.phases:
-        for it in phase.steps:
-            done.setdefault(it.host, []).append(record(1, ENDED, 0, name=it.name))
+        for planned in phase.steps:
+            done.setdefault(planned.host, []).append(record(1, ENDED, 0, name=planned.name))
     assert not summarize_status(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
     assert summarize_status(PLAN, done, {}).choices[0].command == suggest_command("resume", PLAN.run)
     assert phase_states(PLAN, done)[-1].reasons == {"master-2": "next is release.claim"}
 
 
-def test_a_run_that_was_taken_back_is_not_gone_on_with() -> None:
-    found = summarize_status(PLAN, {}, {}, "r2")
-    assert (found.is_open, found.sentence, found.choices[0].command) == (
+def test_undone_run_cannot_be_resumed() -> None:
+    summary = summarize_status(PLAN, {}, {}, "r2")
+    assert (summary.is_open, summary.sentence, summary.choices[0].command) == (
         False,
         "UNDONE by run r2",
         suggest_command("status", "r2"),
@@ -262,28 +264,28 @@ def test_a_run_that_was_taken_back_is_not_gone_on_with() -> None:
 
 def _done_before(phase: PhaseName) -> dict[str, list[ActionRecord]]:
     done: dict[str, list[ActionRecord]] = {}
-    for it in PLAN.phases[: ORDER.index(phase)]:
-        for step_ in it.steps:
-            done.setdefault(step_.host, []).append(record(1, ENDED, 0, name=step_.name))
+    for earlier in PLAN.phases[: ORDER.index(phase)]:
+        for planned in earlier.steps:
+            done.setdefault(planned.host, []).append(record(1, ENDED, 0, name=planned.name))
     return done
 
 
-def test_a_master_that_was_reinstalled_is_named() -> None:
+def test_reinstalled_master_is_detected() -> None:
     done = _done_before(PhaseName.START)
     assert missing_markers(PLAN, done) == {}
     del done["master-2"]
     assert list(missing_markers(PLAN, done)) == ["master-2"]
 
 
-def test_a_master_that_was_set_back_is_named() -> None:
+def test_master_reverted_to_earlier_state_is_detected() -> None:
     done = _done_before(PhaseName.START)
-    done["master-3"] = [it for it in done["master-3"] if it.step != "keep.copy"]
-    found = missing_markers(PLAN, done)
-    assert list(found) == ["master-3"]
-    assert found["master-3"].startswith("keep.copy was done, but its marker is missing")
+    done["master-3"] = [marker for marker in done["master-3"] if marker.step != "keep.copy"]
+    missing = missing_markers(PLAN, done)
+    assert list(missing) == ["master-3"]
+    assert missing["master-3"].startswith("keep.copy was done, but its marker is missing")
 
 
-def test_what_the_open_phase_lacks_is_not_forgotten() -> None:
+def test_unfinished_step_of_current_phase_is_not_a_missing_marker() -> None:
     done = _done_before(PhaseName.START)
-    done["master-1"] = [it for it in done["master-1"] if it.step != "commit.schedule"]
+    done["master-1"] = [marker for marker in done["master-1"] if marker.step != "commit.schedule"]
     assert missing_markers(PLAN, done) == {}

@@ -1,4 +1,4 @@
-"""The end of a run and the state of one, as people and as programs read them."""
+"""Text and JSON output of a run's result and status."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from orchestrator.core.runs.status import ProgressState
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 from tests.support.screens import Printed
-from tests.unit.core.report.sample_run import Hosts, claim, good_result, in_stop, outlook_of
+from tests.unit.core.report.sample_run import RunMarkers, claim, good_result, run_in_stop_phase, status_summary
 
-# --- The end ------------------------------------------------------------------------------------------
+# --- Result -------------------------------------------------------------------------------------------
 
 
 def test_result_has_at_most_nine_lines(printed: Printed) -> None:
-    """Also where there is most to say: hosts files keep lines, a pause, workers that failed."""
+    """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
     result = good_result(failed_workers=("worker-2",), paused_s=30.0)
     text = printed(print_result, plan, result, 251.0, "prod-1.yml", width=200)
@@ -37,19 +37,19 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     assert f"next        orchestrator resume -i prod-1.yml {plan.run}\n" in text
 
 
-def test_result_of_a_resumed_run_says_what_it_did_not_see(printed: Printed) -> None:
+def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
     text = printed(print_result, builders.plan(), RunResult(), 20.0, "prod-1.yml", width=120)
     assert "outage      unknown: an earlier attempt stopped the services\n" in text
     assert "as an earlier attempt proved" in text
     assert "cluster id" not in text
 
 
-def test_an_outage_longer_than_the_attempt_is_explained(printed: Printed) -> None:
+def test_outage_longer_than_attempt_is_explained(printed: Printed) -> None:
     text = printed(print_result, builders.plan(), good_result(), 20.0, "prod-1.yml", width=200)
     assert "this attempt  20s\n" in text
 
 
-def test_result_where_workers_are_left_alone(printed: Printed) -> None:
+def test_result_without_worker_restart(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(restart=Restart.NONE))
     assert "leaves the workers alone" in printed(print_result, plan, good_result(), 20.0, "prod-1.yml", width=200)
 
@@ -66,7 +66,7 @@ def test_result_json() -> None:
     assert document["old_data"]["master-1"] == f"{builders.DATA}.kr-{builders.RUN}"
 
 
-def test_plan_json_holds_the_plan_itself() -> None:
+def test_plan_json_contains_plan() -> None:
     plan = builders.plan()
     document = json.loads(plan_json(plan).model_dump_json())
     assert Plan.model_validate(document["plan"]) == plan
@@ -75,7 +75,7 @@ def test_plan_json_holds_the_plan_itself() -> None:
     assert document["point_of_no_return"] == "start"
 
 
-# --- The state ----------------------------------------------------------------------------------------
+# --- Status -------------------------------------------------------------------------------------------
 
 
 HISTORY = (
@@ -85,43 +85,43 @@ HISTORY = (
 )
 
 
-def status_of(
+def status_text(
     printed: Printed,
-    hosts: Hosts,
+    hosts: RunMarkers,
     claims: Mapping[str, Claim],
     *history: object,
     outage: Outage | None = None,
     width: int = 200,
 ) -> str:
-    found = outlook_of(hosts, claims, outage)
-    return printed(print_status, hosts.plan, hosts.records, claims, "prod-1.yml", found, *history, width=width)
+    summary = status_summary(hosts, claims, outage)
+    return printed(print_status, hosts.plan, hosts.records, claims, "prod-1.yml", summary, *history, width=width)
 
 
-def test_status_of_a_run_at_work_does_not_offer_to_resume(printed: Printed) -> None:
-    hosts = in_stop()
+def test_status_of_active_run_does_not_suggest_resume(printed: Printed) -> None:
+    hosts = run_in_stop_phase()
     claims = {"master-1": claim(4), "master-2": claim(9)}
-    text = status_of(printed, hosts, claims)
+    text = status_text(printed, hosts, claims)
     assert "master-1, master-2: held by attempt" in text
-    assert "last heard 4s ago" in text
+    assert "last heartbeat 4s ago" in text
     assert "master-3: not held" in text
     assert "orchestrator resume" not in text
     assert text.startswith(f"RUNNING in 5/13 stop on {builders.LAPTOP}, before the point of no return; ")
     assert "next: orchestrator status -i prod-1.yml --watch\n" in text
 
 
-def test_status_of_a_holder_that_ended(printed: Printed) -> None:
-    hosts = in_stop()
+def test_status_suggests_resume_after_attempt_ended(printed: Printed) -> None:
+    hosts = run_in_stop_phase()
     claims = {name: claim(None) for name in hosts.plan.masters}
-    text = status_of(printed, hosts, claims)
-    assert "ended" in text
+    text = status_text(printed, hosts, claims)
+    assert "which has exited" in text
     assert f"next: orchestrator resume -i prod-1.yml {builders.RUN}\n" in text
 
 
 def test_newest_attempt_decides() -> None:
-    hosts = in_stop()
+    hosts = run_in_stop_phase()
     hosts.mark("master-3", "stop.unit.kublr", ActionState.ENDED, 0, attempt=2)
     hosts.mark("master-2", "stop.unit.kublr", ActionState.ENDED, 7, attempt=2)
-    stop = hosts.stands()["stop"]
+    stop = hosts.hosts_by_state()["stop"]
     assert stop == {
         ProgressState.DONE: ("master-1",),
         ProgressState.RUNNING: (),
@@ -130,34 +130,34 @@ def test_newest_attempt_decides() -> None:
     }
 
 
-def test_phases_before_the_open_one_are_done_and_after_it_are_left() -> None:
-    stands = in_stop().stands()
+def test_phases_before_current_are_done_and_later_ones_are_left() -> None:
+    states = run_in_stop_phase().hosts_by_state()
     masters = ("master-1", "master-2", "master-3")
-    assert stands["stage"][ProgressState.DONE] == masters  # pushes leave no marker
-    assert stands["keep"][ProgressState.LEFT] == masters
-    assert stands["workers"][ProgressState.LEFT] == ("worker-1", "worker-2")
+    assert states["stage"][ProgressState.DONE] == masters  # pushes leave no marker
+    assert states["keep"][ProgressState.LEFT] == masters
+    assert states["workers"][ProgressState.LEFT] == ("worker-1", "worker-2")
 
 
-def test_run_that_came_to_its_end(printed: Printed) -> None:
-    hosts = Hosts(builders.plan())
+def test_status_of_completed_run(printed: Printed) -> None:
+    hosts = RunMarkers(builders.plan())
     for phase in hosts.plan.phases:
         for step in phase.steps:
             hosts.mark(step.host, step.name)
-    text = status_of(printed, hosts, {})
+    text = status_text(printed, hosts, {})
     assert text.startswith("COMPLETE: restore planned at 2026-11-22T03:10:07Z\n")
     assert "left" not in text
 
 
-def test_run_that_has_not_begun() -> None:
-    stands = Hosts(builders.plan()).stands()
-    assert all(not hosts[ProgressState.DONE] for hosts in stands.values())
+def test_unstarted_run_has_no_done_phase() -> None:
+    states = RunMarkers(builders.plan()).hosts_by_state()
+    assert all(not hosts[ProgressState.DONE] for hosts in states.values())
 
 
 def test_status_json() -> None:
-    hosts = in_stop()
+    hosts = run_in_stop_phase()
     claims = {"master-1": claim(75)}
-    made = status_json(hosts.plan, hosts.records, claims, outlook_of(hosts, {}), HISTORY)
-    document = json.loads(made.model_dump_json())
+    status = status_json(hosts.plan, hosts.records, claims, status_summary(hosts, {}), HISTORY)
+    document = json.loads(status.model_dump_json())
     stop = next(phase for phase in document["phases"] if phase["phase"] == "stop")
     assert stop["state"] == "in doubt"
     assert (stop["done"], stop["running"], stop["in_doubt"], stop["left"]) == (
@@ -171,7 +171,7 @@ def test_status_json() -> None:
     assert document["history"][2] == {"kind": "torn", "line": 31}
 
 
-def test_hosts_that_do_not_answer_are_named() -> None:
+def test_unreachable_masters_are_listed() -> None:
     assert holder_lines(["master-1", "master-2"], {}, ["master-2", "worker-1"]) == (
         "master-1: not held",
         "master-2: no answer",
