@@ -1,4 +1,4 @@
-"""The state of a scheduled backup, as a sample."""
+"""Sample states of a backup schedule."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from orchestrator.core.backups.schedule_status import (
 )
 
 
-def standing(host: str = "master-1", **changed: Any) -> MasterSchedule:
-    well = MasterSchedule(host, {"a": "b"}, active=True, now_s=100_000, good_s=96_400, size_bytes=5, took_s=2)
-    well = replace(well, name="prod-1-x", last="good", last_s=96_400)
-    return replace(well, **changed)
+def master_schedule(host: str = "master-1", **changes: Any) -> MasterSchedule:
+    schedule = MasterSchedule(host, {"a": "b"}, active=True, now_s=100_000, good_s=96_400, size_bytes=5, took_s=2)
+    schedule = replace(schedule, name="prod-1-x", last="good", last_s=96_400)
+    return replace(schedule, **changes)
 
 
-WELL = VerificationStatus(good_at_s=92_800, age_s=7200, name="prod-1-w", revision=7, last="good", overdue=False)
+VERIFIED = VerificationStatus(good_at_s=92_800, age_s=7200, name="prod-1-w", revision=7, last="good", overdue=False)

@@ -1,4 +1,4 @@
-"""Whether snapshots of all masters hold the same, and what was compared."""
+"""Comparison of the snapshots of all masters, and the description of what was compared."""
 
 from __future__ import annotations
 
@@ -11,42 +11,42 @@ from orchestrator.core.backups.consistency import (
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support.builders import snapshot_facts
 
-ALL = ("master-1", "master-2", "master-3")
-AT = ComparisonPoint(100, 40)
+MASTERS = ("master-1", "master-2", "master-3")
+POINT = ComparisonPoint(100, 40)
 
 
-def at(revision: int, compacted: int) -> SnapshotFacts:
+def snapshot_at(revision: int, compacted: int) -> SnapshotFacts:
     return snapshot_facts().model_copy(update={"revision": revision, "compacted_revision": compacted})
 
 
-def content(*hashes: int, cluster_ids: tuple[str, ...] = ("a", "a", "a")) -> list[SnapshotDigest]:
-    return [SnapshotDigest(*it) for it in zip(ALL, cluster_ids, hashes, strict=False)]
+def digests(*hashes: int, cluster_ids: tuple[str, ...] = ("a", "a", "a")) -> list[SnapshotDigest]:
+    return [SnapshotDigest(*fields) for fields in zip(MASTERS, cluster_ids, hashes, strict=False)]
 
 
-def test_the_oldest_file_says_at_what_revision_and_the_newest_compaction_counts() -> None:
-    facts = [at(105, 40), at(100, -1)]
+def test_comparison_point_is_oldest_revision_and_newest_compaction() -> None:
+    facts = [snapshot_at(105, 40), snapshot_at(100, -1)]
     assert find_comparison_point(facts) == ComparisonPoint(100, 40)
-    assert find_comparison_point([*facts, at(200, 101)]) is None
+    assert find_comparison_point([*facts, snapshot_at(200, 101)]) is None
 
 
-def test_equal_contents() -> None:
-    found = compare_snapshots(content(7, 7, 7), AT, ALL)
-    assert found.is_proven
-    assert found.equal == ALL
-    assert "HashKV at revision 100" in found.description
+def test_equal_hashes_prove_consistency() -> None:
+    result = compare_snapshots(digests(7, 7, 7), POINT, MASTERS)
+    assert result.is_proven
+    assert result.equal == MASTERS
+    assert "HashKV at revision 100" in result.description
 
 
-def test_one_that_differs_is_named() -> None:
-    found = compare_snapshots(content(8, 7, 7), AT, ALL)
-    assert not found.is_proven
-    assert (found.equal, dict(found.differing)) == (("master-2", "master-3"), {"master-1": "HashKV 8, not 7"})
-    other = compare_snapshots(content(7, 7, 7, cluster_ids=("a", "b", "a")), AT, ALL)
+def test_differing_snapshot_is_named() -> None:
+    result = compare_snapshots(digests(8, 7, 7), POINT, MASTERS)
+    assert not result.is_proven
+    assert (result.equal, dict(result.differing)) == (("master-2", "master-3"), {"master-1": "HashKV 8, not 7"})
+    other = compare_snapshots(digests(7, 7, 7, cluster_ids=("a", "b", "a")), POINT, MASTERS)
     assert dict(other.differing) == {"master-2": "cluster id b, not a"}
 
 
-def test_nothing_is_proven_without_all_of_them_or_without_contents() -> None:
-    short = compare_snapshots(content(7, 7), AT, ALL)
-    assert (short.is_proven, short.missing, dict(short.differing)) == (False, ("master-3",), {})
-    blind = compare_snapshots([SnapshotDigest(host, "a", None) for host in ALL], None, ALL)
-    assert (blind.is_proven, dict(blind.differing)) == (False, {})
-    assert "cluster ids only" in blind.description
+def test_missing_snapshot_or_hash_proves_nothing() -> None:
+    incomplete = compare_snapshots(digests(7, 7), POINT, MASTERS)
+    assert (incomplete.is_proven, incomplete.missing, dict(incomplete.differing)) == (False, ("master-3",), {})
+    without_hashes = compare_snapshots([SnapshotDigest(host, "a", None) for host in MASTERS], None, MASTERS)
+    assert (without_hashes.is_proven, dict(without_hashes.differing)) == (False, {})
+    assert "cluster ids only" in without_hashes.description

@@ -1,4 +1,4 @@
-"""What differs between an archive and its masters, from what the hosts say."""
+"""Comparison of an archive with the files that its masters report."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from orchestrator.core.backups.host_changes import (
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 
 CA, KEY = "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key"
-SUM = sha256(b"key").hexdigest()
+SHA256 = sha256(b"key").hexdigest()
 FILE = HostFile(KEY, FileKind.FILE, 0o600, 998, 998, "etcd", "etcd", "etc_t", content=b"key")
-LINE = f"regular file\t600 etcd 101 etcd 102\tetc_t\t{SUM}\t{KEY}"
+LINE = f"regular file\t600 etcd 101 etcd 102\tetc_t\t{SHA256}\t{KEY}"
 
 
 def state(line: str, file: HostFile = FILE) -> FileState:
@@ -32,13 +32,20 @@ def state(line: str, file: HostFile = FILE) -> FileState:
     ("old", "new"),
     [("", ""), ("etc_t", "?"), ("etc_t", "")],
 )
-def test_equal_file_is_the_same_whatever_number_its_owner_has(old: str, new: str) -> None:
+def test_equal_file_matches_regardless_of_numeric_owner(old: str, new: str) -> None:
     assert state(LINE.replace(old, new) if old else LINE) is FileState.SAME
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
-    [("600", "644"), ("etcd 101", "root 0"), ("etcd 102", "root 0"), ("etc_t", "var_t"), (SUM, "ab"), ("regular", "x")],
+    [
+        ("600", "644"),
+        ("etcd 101", "root 0"),
+        ("etcd 102", "root 0"),
+        ("etc_t", "var_t"),
+        (SHA256, "ab"),
+        ("regular", "x"),
+    ],
 )
 def test_any_difference_counts(old: str, new: str) -> None:
     assert state(LINE.replace(old, new)) is FileState.DIFFERENT
@@ -50,32 +57,32 @@ def test_owner_without_a_name_is_compared_by_number() -> None:
 
 
 @pytest.mark.parametrize("line", ["", "nonsense", LINE.replace("etcd 101", "etcd"), LINE.partition("\t")[2]])
-def test_line_that_cannot_be_read_counts_as_missing(line: str) -> None:
+def test_unparsable_line_counts_as_missing(line: str) -> None:
     assert state(line) is FileState.MISSING
 
 
-def test_folder_only_has_to_exist() -> None:
-    folder = HostFile("/etc/kubernetes", FileKind.DIRECTORY, 0o755)
-    said = "directory\t700 etcd 1 etcd 1\t?\t\t/etc/kubernetes"
-    assert state(said, folder) is FileState.SAME
-    assert find_directory_conflict([folder], parse_host_paths(said)) == ""
+def test_directory_only_has_to_exist() -> None:
+    directory = HostFile("/etc/kubernetes", FileKind.DIRECTORY, 0o755)
+    line = "directory\t700 etcd 1 etcd 1\t?\t\t/etc/kubernetes"
+    assert state(line, directory) is FileState.SAME
+    assert find_directory_conflict([directory], parse_host_paths(line)) == ""
     assert (
-        find_directory_conflict([folder], parse_host_paths(said.replace("directory", "symbolic link")))
+        find_directory_conflict([directory], parse_host_paths(line.replace("directory", "symbolic link")))
         == "/etc/kubernetes"
     )
 
 
 def test_host_of_another_cluster_shares_no_file() -> None:
-    about = ArchiveMetadata(cluster="prod-1", taken_at_utc="", folders={}, shared_files={CA: "aa", KEY: SUM})
-    other = LINE.replace(SUM, "bb")
-    assert find_foreign_file(about, parse_host_paths("")) == ""
-    assert find_foreign_file(about, parse_host_paths(LINE)) == ""
-    assert find_foreign_file(about, parse_host_paths(other)) == KEY
-    renewed = f"{other}\n{LINE.replace(SUM, 'aa').replace(KEY, CA)}"
-    assert find_foreign_file(about, parse_host_paths(renewed)) == "", "only the key was replaced since then"
+    metadata = ArchiveMetadata(cluster="prod-1", taken_at_utc="", folders={}, shared_files={CA: "aa", KEY: SHA256})
+    other = LINE.replace(SHA256, "bb")
+    assert find_foreign_file(metadata, parse_host_paths("")) == ""
+    assert find_foreign_file(metadata, parse_host_paths(LINE)) == ""
+    assert find_foreign_file(metadata, parse_host_paths(other)) == KEY
+    renewed = f"{other}\n{LINE.replace(SHA256, 'aa').replace(KEY, CA)}"
+    assert find_foreign_file(metadata, parse_host_paths(renewed)) == "", "only the key was replaced since then"
 
 
-def test_rows_name_what_is_written_and_count_the_rest() -> None:
+def test_rows_list_files_to_write_and_count_the_rest() -> None:
     states = {
         "master-1": {CA: FileState.SAME, KEY: FileState.DIFFERENT, "/etc/a": FileState.SAME},
         "master-2": {CA: FileState.MISSING, KEY: FileState.MISSING, "/etc/a": FileState.MISSING},

@@ -1,4 +1,4 @@
-"""What an archive of a host's files may contain, and what is said of it."""
+"""The paths that an archive of host files may contain, and the archive's summary lines."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from orchestrator.core.backups.host_files import FileKind, HostFile, StoredArchi
 from orchestrator.core.report.backups import archive_lines
 
 PKI = "/etc/kubernetes/pki"
-FOLDERS = ("/etc/kubernetes", "/var/lib/kubelet/pki")
+DIRECTORIES = ("/etc/kubernetes", "/var/lib/kubelet/pki")
 
 
-def a_file(path: str) -> HostFile:
+def regular_file(path: str) -> HostFile:
     return HostFile(path, FileKind.FILE, 0o600)
 
 
@@ -19,32 +19,32 @@ def link(path: str, target: str) -> HostFile:
     return HostFile(path, FileKind.LINK, 0o777, target=target)
 
 
-def test_files_and_links_within_the_folders_are_kept() -> None:
+def test_files_and_links_within_the_directories_are_accepted() -> None:
     files = (
         HostFile(PKI, FileKind.DIRECTORY, 0o755),
-        a_file(f"{PKI}/ca.key"),
+        regular_file(f"{PKI}/ca.key"),
         link(f"{PKI}/current", "ca.key"),
         link("/var/lib/kubelet/pki/current.pem", "/var/lib/kubelet/pki/2026.pem"),
         link("/etc/kubernetes/ssl", "../kubernetes/pki"),
     )
-    assert list(find_unsafe_paths(files, FOLDERS)) == []
+    assert list(find_unsafe_paths(files, DIRECTORIES)) == []
 
 
 @pytest.mark.parametrize(
-    ("files", "why"),
+    ("files", "reason"),
     [
-        ([a_file("/etc/shadow")], "/etc/shadow is outside of what was asked for"),
-        ([a_file("/etc/kubernetes-old/x")], "/etc/kubernetes-old/x is outside of what was asked for"),
-        ([a_file(f"{PKI}/../../shadow")], f"invalid path '{PKI}/../../shadow'"),
-        ([a_file(f"{PKI}/a\nb")], f"invalid path '{PKI}/a\\nb'"),
-        ([a_file(PKI), a_file(PKI)], "a path occurs twice"),
-        ([link(PKI, "/etc/kubernetes"), a_file(f"{PKI}/x")], f"{PKI}/x is below a file or link"),
+        ([regular_file("/etc/shadow")], "/etc/shadow is outside the requested paths"),
+        ([regular_file("/etc/kubernetes-old/x")], "/etc/kubernetes-old/x is outside the requested paths"),
+        ([regular_file(f"{PKI}/../../shadow")], f"invalid path '{PKI}/../../shadow'"),
+        ([regular_file(f"{PKI}/a\nb")], f"invalid path '{PKI}/a\\nb'"),
+        ([regular_file(PKI), regular_file(PKI)], "a path occurs twice"),
+        ([link(PKI, "/etc/kubernetes"), regular_file(f"{PKI}/x")], f"{PKI}/x is below a file or link"),
         ([link(PKI, "/srv/pki")], f"{PKI} is a link to /srv/pki, which is not part of the archive"),
         ([link(PKI, "../../passwd")], f"{PKI} is a link to ../../passwd, which is not part of the archive"),
     ],
 )
-def test_what_leads_out_is_refused(files: list[HostFile], why: str) -> None:
-    assert next(find_unsafe_paths(files, FOLDERS)) == why
+def test_unsafe_paths_are_refused(files: list[HostFile], reason: str) -> None:
+    assert next(find_unsafe_paths(files, DIRECTORIES)) == reason
 
 
 def test_lines_name_missing_masters() -> None:

@@ -1,4 +1,4 @@
-"""How places are written, and what is refused before anybody goes there."""
+"""Parsing, formatting and validation of backup locations."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from orchestrator.errors import UsageError
 
 
 @pytest.mark.parametrize(
-    ("text", "place", "written"),
+    ("text", "location", "formatted"),
     [
         ("backup.db", LocalLocation("backup.db"), "backup.db"),
         ("./master-1:/backup.db", LocalLocation("./master-1:/backup.db"), "./master-1:/backup.db"),
@@ -31,13 +31,13 @@ from orchestrator.errors import UsageError
         ("az://container/x.db", ObjectStoreLocation("az", "container", "x.db"), "az://container/x.db"),
     ],
 )
-def test_a_place_is_read_and_written(text: str, place: Location, written: str) -> None:
-    assert parse_location(text) == place
-    assert str(place) == written
-    assert parse_location(written) == place
+def test_location_round_trips(text: str, location: Location, formatted: str) -> None:
+    assert parse_location(text) == location
+    assert str(location) == formatted
+    assert parse_location(formatted) == location
 
 
-def test_a_file_in_a_place() -> None:
+def test_child_appends_a_file_name() -> None:
     assert str(SftpLocation("nas", "/kept").child("x.db")) == "sftp://nas/kept/x.db"
     assert str(SftpLocation("nas", "~/kept").child("x.db")) == "sftp://nas/~/kept/x.db"
     assert str(ObjectStoreLocation("s3", "bucket", "").child("x.db")) == "s3://bucket/x.db"
@@ -45,20 +45,20 @@ def test_a_file_in_a_place() -> None:
 
 
 @pytest.mark.parametrize("text", ["sftp://ops:hush@nas/x", "s3://key:hush@bucket/x", "s3://hush@bucket/x"])
-def test_a_secret_is_refused_and_not_repeated(text: str) -> None:
-    with pytest.raises(UsageError, match="must not contain a password") as told:
+def test_password_is_refused_and_not_echoed(text: str) -> None:
+    with pytest.raises(UsageError, match="must not contain a password") as caught:
         parse_location(text)
-    assert "hush" not in f"{told.value.message} {told.value.next_step}"
+    assert "hush" not in f"{caught.value.message} {caught.value.next_step}"
 
 
 @pytest.mark.parametrize(
     "text", ["ftp://nas/x", "sftp:///x", "sftp://-oProxyCommand=x/x", "sftp://nas:port/x", "s3:///x"]
 )
-def test_what_is_no_place_is_refused(text: str) -> None:
+def test_invalid_location_is_refused(text: str) -> None:
     with pytest.raises(UsageError):
         parse_location(text)
 
 
-def test_backups_are_kept_apart_from_the_masters() -> None:
+def test_master_is_refused_as_destination() -> None:
     with pytest.raises(UsageError, match="cannot be stored on a master"):
         parse_destination("master-1:/var/backups")

@@ -1,4 +1,4 @@
-"""The alert rules and the dashboard in docs/monitoring name only metrics and labels that the program writes."""
+"""The alert rules and the dashboard in docs/monitoring use only metrics and labels that the program exports."""
 
 from __future__ import annotations
 
@@ -10,37 +10,39 @@ import pytest
 import yaml
 
 from orchestrator.core.backups.schedule_status import backup_statuses, prometheus_metrics
-from tests.unit.core.backups.sample_schedule import WELL, standing
+from tests.unit.core.backups.sample_schedule import VERIFIED, master_schedule
 from tools.docs.markdown import ROOT, read
 
 ALERTS: list[dict[str, Any]] = [
     rule for group in yaml.safe_load(read(ROOT / "docs/monitoring/alerts.yml"))["groups"] for rule in group["rules"]
 ]
 DASHBOARD: dict[str, Any] = json.loads(read(ROOT / "docs/monitoring/dashboard.json"))
-QUERIES = [rule["expr"] for rule in ALERTS] + [it["expr"] for panel in DASHBOARD["panels"] for it in panel["targets"]]
-QUERIES += [it["query"] for it in DASHBOARD["templating"]["list"] if it["type"] == "query"]
-WRITTEN = prometheus_metrics("prod-1", backup_statuses((standing(verification=WELL),)), {"master-1": True})
+QUERIES = [rule["expr"] for rule in ALERTS] + [
+    target["expr"] for panel in DASHBOARD["panels"] for target in panel["targets"]
+]
+QUERIES += [variable["query"] for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
+METRICS = prometheus_metrics("prod-1", backup_statuses((master_schedule(verification=VERIFIED),)), {"master-1": True})
 
 
-def test_every_metric_is_written() -> None:
+def test_queries_use_exactly_the_exported_metrics() -> None:
     used = {name for query in QUERIES for name in re.findall(r"\betcd_\w+", query)}
-    assert used == set(re.findall(r"^(etcd_\w+)\{", WRITTEN, re.MULTILINE))
+    assert used == set(re.findall(r"^(etcd_\w+)\{", METRICS, re.MULTILINE))
 
 
 @pytest.mark.parametrize("query", QUERIES)
-def test_every_label_is_written(query: str) -> None:
-    named = re.findall(r"(?:by|on) \(([^)]*)\)", query) + re.findall(r"\{(\w+)=", query)
-    labels = {label for names in named for label in names.split(", ")}
-    assert labels <= set(re.findall(r"(\w+)=\"", WRITTEN))
+def test_queries_use_only_exported_labels(query: str) -> None:
+    label_lists = re.findall(r"(?:by|on) \(([^)]*)\)", query) + re.findall(r"\{(\w+)=", query)
+    labels = {label for names in label_lists for label in names.split(", ")}
+    assert labels <= set(re.findall(r"(\w+)=\"", METRICS))
 
 
 @pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: str(rule["alert"]))
-def test_every_alert_says_what_to_do(rule: dict[str, Any]) -> None:
+def test_every_alert_has_severity_and_valid_annotations(rule: dict[str, Any]) -> None:
     assert rule["labels"]["severity"] in ("warning", "critical")
     assert rule["annotations"].keys() == {"summary", "description"}
-    shown = re.findall(r"\$labels\.(\w+)", " ".join(rule["annotations"].values()))
-    assert not shown or "absent" not in rule["expr"]
-    assert "host" not in shown or "by (cluster)" not in rule["expr"]
+    labels = re.findall(r"\$labels\.(\w+)", " ".join(rule["annotations"].values()))
+    assert not labels or "absent" not in rule["expr"]
+    assert "host" not in labels or "by (cluster)" not in rule["expr"]
 
 
 def test_documented_dask_commands_keep_the_dashboard_on_loopback() -> None:

@@ -1,4 +1,4 @@
-"""What lies beside a backup, compared with the snapshot and with what the masters have now."""
+"""Backup metadata is compared with the snapshot and with the masters' current files."""
 
 from __future__ import annotations
 
@@ -23,77 +23,89 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.formats import FormatError
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
-AT = "2026-11-23T03:00:07Z"
-THEN = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb"}
+TAKEN_AT = "2026-11-23T03:00:07Z"
+FILES_AT_BACKUP = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb"}
 
 
-def facts(**changed: Any) -> BackupMetadata:
-    made = describe_backup("prod-1", AT, masters(1, quorum=True)["master-1"], snapshot_facts())
-    return made.model_copy(update={"shared_files": THEN} | changed)
+def backup_metadata(**changes: Any) -> BackupMetadata:
+    metadata = describe_backup("prod-1", TAKEN_AT, masters(1, quorum=True)["master-1"], snapshot_facts())
+    return metadata.model_copy(update={"shared_files": FILES_AT_BACKUP} | changes)
 
 
-def scheduled(**changed: Any) -> ScheduledBackupMetadata:
-    made = facts(**changed)
-    sums = FileFingerprint(size_bytes=made.snapshot.size_bytes, sha256=made.snapshot.sha256)
-    return ScheduledBackupMetadata(**made.model_dump(exclude={"snapshot", "packed"}), snapshot=sums)
+def scheduled_metadata(**changes: Any) -> ScheduledBackupMetadata:
+    metadata = backup_metadata(**changes)
+    fingerprint = FileFingerprint(size_bytes=metadata.snapshot.size_bytes, sha256=metadata.snapshot.sha256)
+    return ScheduledBackupMetadata(**metadata.model_dump(exclude={"snapshot", "packed"}), snapshot=fingerprint)
 
 
 def with_files(**files: Mapping[str, str]) -> dict[str, HostFacts]:
-    """By master, with `_` for `-`; those that are not named have what was there then."""
-    found = {name.replace("_", "-"): dict(has) for name, has in files.items()}
-    return {name: altered(view, trust=Trust(files=found.get(name, THEN))) for name, view in masters().items()}
+    """Return the masters with these file hashes (`master_1` is master-1); the other masters are unchanged."""
+    by_master = {name.replace("_", "-"): dict(hashes) for name, hashes in files.items()}
+    return {
+        name: altered(host_facts, trust=Trust(files=by_master.get(name, FILES_AT_BACKUP)))
+        for name, host_facts in masters().items()
+    }
 
 
 def findings(
-    of: BackupMetadata | ScheduledBackupMetadata, views: Mapping[str, HostFacts] | None = None
+    metadata: BackupMetadata | ScheduledBackupMetadata, facts: Mapping[str, HostFacts] | None = None
 ) -> list[Finding]:
-    return list(check_changes_since_backup(of, snapshot_facts(), inventory(), with_files() if views is None else views))
-
-
-@pytest.mark.parametrize("of", [facts(), scheduled()], ids=["backup", "scheduled"])
-def test_what_is_as_it_was_gives_nothing_and_is_read_back(of: BackupMetadata | ScheduledBackupMetadata) -> None:
-    assert findings(of) == []
-    assert read_backup_metadata(format_metadata(of).encode()) == of
-
-
-@pytest.mark.parametrize("make", [facts, scheduled])
-def test_what_has_changed_on_a_master_is_told_of_it(make: Any) -> None:
-    views = with_files(master_2=THEN | {"/pki/sa.pub": "cc"})
-    (found,) = findings(make(), views)
-    assert (found.name, found.severity, found.host) == ("changed-since", Severity.WARN, "master-2")
-    assert found.what == f"files differ from when the backup was taken ({AT}, on master-1): /pki/sa.pub"
-
-
-def test_a_file_that_has_moved_or_has_another_beside_it_is_no_change() -> None:
-    assert (
-        findings(facts(), with_files(master_1={"/new/ca.crt": "aa", "/pki/sa.pub": "bb", "/pki/sa-2.pub": "cc"})) == []
+    return list(
+        check_changes_since_backup(metadata, snapshot_facts(), inventory(), with_files() if facts is None else facts)
     )
 
 
-def test_where_nothing_is_known_nothing_is_told() -> None:
-    assert findings(facts(), with_files(master_1={}, master_2={}, master_3={})) == []
-    assert findings(facts(), {}) == []
-    assert findings(facts(shared_files={}), with_files(master_1={"/pki/sa.pub": "cc"})) == []
+@pytest.mark.parametrize("metadata", [backup_metadata(), scheduled_metadata()], ids=["backup", "scheduled"])
+def test_unchanged_cluster_has_no_findings_and_metadata_round_trips(
+    metadata: BackupMetadata | ScheduledBackupMetadata,
+) -> None:
+    assert findings(metadata) == []
+    assert read_backup_metadata(format_metadata(metadata).encode()) == metadata
 
 
-def test_facts_of_another_file_count_for_nothing() -> None:
-    other = scheduled(cluster="prod-2").model_copy(update={"snapshot": FileFingerprint(size_bytes=1, sha256="dd")})
-    (found,) = findings(other, with_files(master_1={"/pki/ca.crt": "cc"}))
-    assert (found.name, found.severity, found.host) == ("other-facts", Severity.WARN, "")
+@pytest.mark.parametrize("make_metadata", [backup_metadata, scheduled_metadata])
+def test_changed_file_is_reported_for_its_master(make_metadata: Any) -> None:
+    facts = with_files(master_2=FILES_AT_BACKUP | {"/pki/sa.pub": "cc"})
+    (finding,) = findings(make_metadata(), facts)
+    assert (finding.name, finding.severity, finding.host) == ("changed-since", Severity.WARN, "master-2")
+    assert finding.what == f"files differ from when the backup was taken ({TAKEN_AT}, on master-1): /pki/sa.pub"
 
 
-def test_a_backup_of_another_cluster_needs_a_word() -> None:
-    (found,) = findings(facts(cluster="prod-2"))
-    assert (found.name, found.severity, found.can_override) == ("other-cluster", Severity.BLOCK, True)
-    assert "prod-2" in found.what
+def test_moved_or_added_file_is_not_a_change() -> None:
+    assert (
+        findings(
+            backup_metadata(), with_files(master_1={"/new/ca.crt": "aa", "/pki/sa.pub": "bb", "/pki/sa-2.pub": "cc"})
+        )
+        == []
+    )
+
+
+def test_unknown_file_hashes_give_no_findings() -> None:
+    assert findings(backup_metadata(), with_files(master_1={}, master_2={}, master_3={})) == []
+    assert findings(backup_metadata(), {}) == []
+    assert findings(backup_metadata(shared_files={}), with_files(master_1={"/pki/sa.pub": "cc"})) == []
+
+
+def test_metadata_of_another_snapshot_is_ignored_with_a_warning() -> None:
+    other = scheduled_metadata(cluster="prod-2").model_copy(
+        update={"snapshot": FileFingerprint(size_bytes=1, sha256="dd")}
+    )
+    (finding,) = findings(other, with_files(master_1={"/pki/ca.crt": "cc"}))
+    assert (finding.name, finding.severity, finding.host) == ("other-facts", Severity.WARN, "")
+
+
+def test_backup_of_another_cluster_needs_an_override() -> None:
+    (finding,) = findings(backup_metadata(cluster="prod-2"))
+    assert (finding.name, finding.severity, finding.can_override) == ("other-cluster", Severity.BLOCK, True)
+    assert "prod-2" in finding.what
 
 
 @pytest.mark.parametrize(("path", "expected"), [("/a/b.db", "/a/b.json"), ("b.db", "b.json"), ("/a/b", ""), ("", "")])
-def test_where_it_lies(path: str, expected: str) -> None:
+def test_metadata_path_is_derived_from_snapshot_path(path: str, expected: str) -> None:
     assert metadata_path_for(path) == expected
 
 
-@pytest.mark.parametrize("text", [b"", b"{}", b"[1]", b"\xff", format_metadata(facts())[:-3].encode()])
-def test_what_is_no_facts(text: bytes) -> None:
+@pytest.mark.parametrize("text", [b"", b"{}", b"[1]", b"\xff", format_metadata(backup_metadata())[:-3].encode()])
+def test_invalid_metadata_is_rejected(text: bytes) -> None:
     with pytest.raises(FormatError):
         read_backup_metadata(text)

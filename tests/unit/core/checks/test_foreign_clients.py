@@ -1,4 +1,4 @@
-"""Who uses this etcd besides the hosts of the inventory, by leases, by connections, and by the snapshot."""
+"""Detection of etcd clients outside the inventory, from leases, connections and the snapshot."""
 
 from __future__ import annotations
 
@@ -12,46 +12,46 @@ from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.model.finding import Finding, Severity
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
-STRANGER = "10.20.9.9"
-SAVED = snapshot_facts().model_copy(update={"api_servers": ("10.20.0.11", STRANGER)})
+FOREIGN_ADDRESS = "10.20.9.9"
+SNAPSHOT = snapshot_facts().model_copy(update={"api_servers": ("10.20.0.11", FOREIGN_ADDRESS)})
 
 
-def using(api_servers: tuple[str, ...] = (), connected: tuple[str, ...] = ()) -> dict[str, HostFacts]:
-    views = masters(quorum=True)
-    for name, view in views.items():
-        assert view.member.live
-        live = replace(view.member.live, api_servers=api_servers, clients=connected)
-        views[name] = altered(view, live=live)
-    return views
+def with_clients(api_servers: tuple[str, ...] = (), connected: tuple[str, ...] = ()) -> dict[str, HostFacts]:
+    facts = masters(quorum=True)
+    for name, host_facts in facts.items():
+        assert host_facts.member.live
+        live = replace(host_facts.member.live, api_servers=api_servers, clients=connected)
+        facts[name] = altered(host_facts, live=live)
+    return facts
 
 
-def found(views: dict[str, HostFacts], *, saved: bool = False) -> list[Finding]:
-    return list(check_foreign_clients(inventory(), SAVED if saved else None, views))
+def run_check(facts: dict[str, HostFacts], *, with_snapshot: bool = False) -> list[Finding]:
+    return list(check_foreign_clients(inventory(), SNAPSHOT if with_snapshot else None, facts))
 
 
-def test_only_hosts_of_the_inventory() -> None:
-    ours = ("10.20.0.11", "10.20.0.12", "10.20.0.21", "127.0.0.1", "::1")
-    assert found(using(ours, ours), saved=False) == []
+def test_inventory_hosts_are_not_foreign() -> None:
+    known = ("10.20.0.11", "10.20.0.12", "10.20.0.21", "127.0.0.1", "::1")
+    assert run_check(with_clients(known, known), with_snapshot=False) == []
 
 
-def test_an_api_server_that_the_inventory_does_not_name() -> None:
-    (finding,) = found(using(("10.20.0.11", STRANGER), (STRANGER,)))
+def test_api_server_missing_from_inventory_blocks() -> None:
+    (finding,) = run_check(with_clients(("10.20.0.11", FOREIGN_ADDRESS), (FOREIGN_ADDRESS,)))
     assert (finding.name, finding.severity, finding.can_override) == ("unknown-api-server", Severity.BLOCK, True)
-    assert f"the API server at {STRANGER} uses this etcd" in finding.what
+    assert f"the API server at {FOREIGN_ADDRESS} uses this etcd" in finding.what
 
 
-def test_another_client() -> None:
-    views = using(("10.20.0.11",), (STRANGER,))
-    assert {(it.name, it.severity) for it in found(views)} == {("other-clients", Severity.WARN)}
-    assert [it.host for it in found(views)] == list(masters())
+def test_other_client_warns() -> None:
+    facts = with_clients(("10.20.0.11",), (FOREIGN_ADDRESS,))
+    assert {(finding.name, finding.severity) for finding in run_check(facts)} == {("other-clients", Severity.WARN)}
+    assert [finding.host for finding in run_check(facts)] == list(masters())
 
 
-def test_what_only_the_snapshot_knows() -> None:
-    """Its lease comes back with the snapshot, whatever the live members know."""
-    (finding,) = found(masters(), saved=True)
+def test_api_server_known_only_to_the_snapshot_warns() -> None:
+    """The restore brings back the API server's lease, even if the live members do not have it."""
+    (finding,) = run_check(masters(), with_snapshot=True)
     assert (finding.name, finding.severity) == ("old-api-server", Severity.WARN)
-    assert STRANGER in finding.what
-    assert found(using(("10.20.0.11",)), saved=True) == [finding]
+    assert FOREIGN_ADDRESS in finding.what
+    assert run_check(with_clients(("10.20.0.11",)), with_snapshot=True) == [finding]
 
 
 @pytest.mark.parametrize(
@@ -62,5 +62,5 @@ def test_what_only_the_snapshot_knows() -> None:
         ("000000FD000000000000000001000000", "fd00::1"),
     ],
 )
-def test_addresses_as_the_kernel_writes_them(text: str, address: str) -> None:
+def test_kernel_hex_addresses_are_parsed(text: str, address: str) -> None:
     assert parse_address(text) == address

@@ -1,4 +1,4 @@
-"""A kubelet or a container runtime that is down, masked or hangs is named with the command that helps."""
+"""A kubelet or container runtime that is down, masked or hung is reported with the command that fixes it."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from orchestrator.distros.common import missing_unit_findings
 from tests.support.builders import KUBLR_UNITS
 
 BLOCK, WARN = Severity.BLOCK, Severity.WARN
-WELL = {"containerd.service": "active", "docker.service": "not-found"}
+HEALTHY_RUNTIMES = {"containerd.service": "active", "docker.service": "not-found"}
 
 
-def host(role: Role = Role.MASTER, **more: object) -> Host:
-    return Host.model_validate({"name": "m1", "role": role, "address": "10.0.0.1", "node": "m1", **more})
+def host(role: Role = Role.MASTER, **fields: object) -> Host:
+    return Host.model_validate({"name": "m1", "role": role, "address": "10.0.0.1", "node": "m1", **fields})
 
 
-def found(
+def run_check(
     kubelet: str = "active",
     runtimes: dict[str, str] | None = None,
     role: Role = Role.MASTER,
@@ -27,15 +27,18 @@ def found(
     health: str = "ok",
 ) -> list[Finding]:
     machine = MachineFacts(
-        units={"kubelet.service": kubelet}, runtimes=runtimes or WELL, hung_runtimes=hung, kubelet_health=health
+        units={"kubelet.service": kubelet},
+        runtimes=runtimes or HEALTHY_RUNTIMES,
+        hung_runtimes=hung,
+        kubelet_health=health,
     )
     return list(check_kubelet_and_runtime(host(role), HostFacts("m1", machine)))
 
 
-def test_all_is_well() -> None:
-    assert found() == []
-    assert found(health="") == []  # not asked: no curl, or another port
-    assert found(runtimes={"containerd.service": "not-found"}) == []  # a runtime of another name
+def test_healthy_host_has_no_findings() -> None:
+    assert run_check() == []
+    assert run_check(health="") == []  # not probed: curl is missing, or the port differs
+    assert run_check(runtimes={"containerd.service": "not-found"}) == []  # the runtime has another name
 
 
 @pytest.mark.parametrize(
@@ -46,26 +49,26 @@ def test_all_is_well() -> None:
         ("activating", BLOCK, "journalctl -u kubelet.service"),
     ],
 )
-def test_a_kubelet_that_is_down(state: str, severity: Severity, remedy: str) -> None:
-    (finding,) = found(state)
+def test_stopped_kubelet_is_reported(state: str, severity: Severity, remedy: str) -> None:
+    (finding,) = run_check(state)
     assert (finding.name, finding.severity) == ("kubelet-down", severity)
     assert remedy in finding.remedy
-    (finding,) = found(state, role=Role.WORKER)
+    (finding,) = run_check(state, role=Role.WORKER)
     assert finding.severity is WARN
 
 
-def test_a_kubelet_that_hangs() -> None:
-    (finding,) = found(health="no answer")
+def test_hung_kubelet_is_reported() -> None:
+    (finding,) = run_check(health="no answer")
     assert (finding.name, finding.remedy) == ("kubelet-down", "systemctl restart kubelet.service")
 
 
-def test_a_masked_kubelet_is_not_a_missing_one() -> None:
-    view = HostFacts("m1", MachineFacts(units={"kubelet.service": "masked"}))
-    (finding,) = missing_unit_findings(host(), view, "kubelet.service")
+def test_masked_kubelet_is_not_reported_as_missing() -> None:
+    facts = HostFacts("m1", MachineFacts(units={"kubelet.service": "masked"}))
+    (finding,) = missing_unit_findings(host(), facts, "kubelet.service")
     assert finding.what == "kubelet.service is masked: systemd refuses to start it"
     assert finding.remedy == "systemctl unmask kubelet.service"
-    assert found("masked") == []  # it is told once
-    assert [it.remedy for it in found("masked", role=Role.WORKER)] == ["systemctl unmask kubelet.service"]
+    assert run_check("masked") == []  # not reported twice
+    assert [finding.remedy for finding in run_check("masked", role=Role.WORKER)] == ["systemctl unmask kubelet.service"]
 
 
 @pytest.mark.parametrize(
@@ -76,26 +79,26 @@ def test_a_masked_kubelet_is_not_a_missing_one() -> None:
         ("masked", "systemctl unmask containerd.service && systemctl start containerd.service"),
     ],
 )
-def test_a_runtime_that_is_down(state: str, remedy: str) -> None:
-    (finding,) = found(runtimes={"containerd.service": state, "docker.service": "inactive"})
+def test_stopped_runtime_blocks(state: str, remedy: str) -> None:
+    (finding,) = run_check(runtimes={"containerd.service": state, "docker.service": "inactive"})
     assert (finding.name, finding.severity, finding.can_override) == ("runtime-down", BLOCK, True)
     assert finding.remedy == remedy
 
 
-def test_a_runtime_that_hangs() -> None:
-    (finding,) = found(hung=("containerd",))
+def test_hung_runtime_blocks() -> None:
+    (finding,) = run_check(hung=("containerd",))
     assert (finding.name, finding.severity) == ("runtime-down", BLOCK)
     assert finding.remedy == "systemctl restart containerd"
 
 
-def test_the_run_starts_kublrs_docker() -> None:
+def test_stopped_docker_only_warns_on_kublr() -> None:
     units = {"kublr-kubelet.service": "active", "docker.service": "inactive"}
-    view = HostFacts("m1", MachineFacts(units=units, runtimes={"docker.service": "inactive"}))
-    (finding,) = check_kubelet_and_runtime(host(units=KUBLR_UNITS), view)
+    facts = HostFacts("m1", MachineFacts(units=units, runtimes={"docker.service": "inactive"}))
+    (finding,) = check_kubelet_and_runtime(host(units=KUBLR_UNITS), facts)
     assert (finding.name, finding.severity) == ("runtime-down", WARN)
 
 
-def test_what_a_run_holds_down_is_not_started_by_hand() -> None:
+def test_remedy_does_not_start_units_that_a_run_holds() -> None:
     machine = MachineFacts(units={"kubelet.service": "inactive"}, runtimes={"containerd.service": "inactive"})
     (finding,) = check_kubelet_and_runtime(
         host(), HostFacts("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c"))
@@ -104,5 +107,5 @@ def test_what_a_run_holds_down_is_not_started_by_hand() -> None:
     assert "systemctl" not in finding.remedy
 
 
-def test_host_with_etcd_alone_needs_no_runtime() -> None:
-    assert found("not-found", runtimes={"containerd.service": "masked"}) == []
+def test_etcd_only_host_needs_no_runtime() -> None:
+    assert run_check("not-found", runtimes={"containerd.service": "masked"}) == []

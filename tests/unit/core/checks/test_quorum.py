@@ -1,4 +1,4 @@
-"""Which members are down, whether there is a quorum, and what is still possible."""
+"""Findings about members that are down, the quorum, and the remedies that remain."""
 
 from __future__ import annotations
 
@@ -14,35 +14,35 @@ from tests.support.builders import altered, inventory, masters
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
 
 
-def found(views: dict[str, HostFacts], without: tuple[str, ...] = ()) -> dict[str, Finding]:
-    findings = check_all(inventory().leave_out(without), None, views, frozenset())
-    assert {it.name for it in findings} <= {"member-down", "quorum-healthy", "quorum-lost"}
-    return {it.host or it.name: it for it in findings}
+def findings_by_subject(facts: dict[str, HostFacts], without: tuple[str, ...] = ()) -> dict[str, Finding]:
+    findings = check_all(inventory().leave_out(without), None, facts, frozenset())
+    assert {finding.name for finding in findings} <= {"member-down", "quorum-healthy", "quorum-lost"}
+    return {finding.host or finding.name: finding for finding in findings}
 
 
 def with_down(*names: str) -> dict[str, HostFacts]:
-    """A healthy cluster but for these members; without a majority, the others have no quorum."""
-    views = masters(quorum=True)
-    for name, view in views.items():
-        assert view.member.live
-        lost = 2 * len(names) > len(views)
-        live = None if name in names else replace(view.member.live, has_quorum=not lost)
-        views[name] = altered(view, live=live, data_written_s=WRITTEN_S)
-    return views
+    """Return a cluster in which these members are down. The others have a quorum only if they are a majority."""
+    facts = masters(quorum=True)
+    for name, host_facts in facts.items():
+        assert host_facts.member.live
+        lost = 2 * len(names) > len(facts)
+        live = None if name in names else replace(host_facts.member.live, has_quorum=not lost)
+        facts[name] = altered(host_facts, live=live, data_written_s=WRITTEN_S)
+    return facts
 
 
-def test_one_member_is_down() -> None:
-    findings = found(with_down("master-2"))
+def test_one_member_down_suggests_join() -> None:
+    findings = findings_by_subject(with_down("master-2"))
     assert set(findings) == {"master-2", "quorum-healthy"}
     down, healthy = findings["master-2"], findings["quorum-healthy"]
     assert (down.name, down.severity) == ("member-down", Severity.WARN)
-    assert down.what == "etcd does not answer; its data was last written at 2025-12-18T10:02:11Z"
+    assert down.what == "etcd does not respond; its data was last written at 2025-12-18T10:02:11Z"
     assert "`join master-2`" in down.remedy
     assert "quorum without master-2, at revision 51022" in healthy.what
     assert (healthy.severity, healthy.remedy) == (Severity.INFO, "")
 
 
-def test_a_quorum_blocks_a_restore_alone() -> None:
+def test_healthy_quorum_blocks_only_a_restore() -> None:
     (healthy,) = check_quorum(inventory(), masters(quorum=True), restores=True)
     assert healthy.severity is Severity.BLOCK
     assert "--override quorum-healthy" in healthy.remedy
@@ -50,34 +50,34 @@ def test_a_quorum_blocks_a_restore_alone() -> None:
     assert healthy.severity is Severity.INFO
 
 
-def test_a_dead_member_is_not_a_fine_host() -> None:
-    findings = tuple(found(with_down("master-2")).values())
+def test_host_with_member_down_is_not_counted_as_fine() -> None:
+    findings = tuple(findings_by_subject(with_down("master-2")).values())
     assert findings_footer(findings, tuple(masters())).endswith("2 of 3 hosts are fine.")
 
 
-def test_two_of_three_members_are_down() -> None:
-    findings = found(with_down("master-1", "master-2"))
+def test_two_of_three_members_down_lose_quorum() -> None:
+    findings = findings_by_subject(with_down("master-1", "master-2"))
     assert set(findings) == {"master-1", "master-2", "quorum-lost"}
     assert "join" not in findings["master-1"].remedy
     lost = findings["quorum-lost"]
-    assert lost.what == "1 of 3 members answering, on master-3: there is no quorum"
+    assert lost.what == "1 of 3 members responding, on master-3: there is no quorum"
     assert lost.remedy.startswith("start 1 member to get the quorum back, or restore a snapshot")
     assert "`backup` saves what master-3 has" in lost.remedy
 
 
-def test_all_members_are_down() -> None:
-    findings = found(with_down("master-1", "master-2", "master-3"))
-    assert findings["quorum-lost"].what == "no member of etcd answers"
+def test_all_members_down_lose_quorum() -> None:
+    findings = findings_by_subject(with_down("master-1", "master-2", "master-3"))
+    assert findings["quorum-lost"].what == "no etcd member responds"
     assert findings["quorum-lost"].remedy.startswith("start 2 members")
 
 
-def test_a_member_without_data() -> None:
-    views = with_down("master-2")
-    views["master-2"] = altered(views["master-2"], data_written_s=0, members_on_disk=())
-    assert found(views)["master-2"].what == "etcd does not answer; it has no data"
+def test_member_without_data_is_reported() -> None:
+    facts = with_down("master-2")
+    facts["master-2"] = altered(facts["master-2"], data_written_s=0, members_on_disk=())
+    assert findings_by_subject(facts)["master-2"].what == "etcd does not respond; it has no data"
 
 
-def test_a_lost_master_counts_as_a_member() -> None:
-    views = {name: view for name, view in with_down("master-2", "master-3").items() if name != "master-3"}
-    lost = found(views, without=("master-3",))["quorum-lost"]
-    assert lost.what == "1 of 3 members answering, on master-1: there is no quorum"
+def test_left_out_master_counts_as_a_member() -> None:
+    facts = {name: host_facts for name, host_facts in with_down("master-2", "master-3").items() if name != "master-3"}
+    lost = findings_by_subject(facts, without=("master-3",))["quorum-lost"]
+    assert lost.what == "1 of 3 members responding, on master-1: there is no quorum"

@@ -1,4 +1,4 @@
-"""Comparison of the live keys with the snapshot's: what it reports is what happened, key by key."""
+"""Comparison of the live keys with the snapshot's keys."""
 
 from __future__ import annotations
 
@@ -22,15 +22,20 @@ Rows = tuple[ResourceCost, ...]
 
 
 def compare(
-    then: dict[str, int], now: dict[str, int], *, at: int = 100, live_at: int = 200, every_name: bool = True
+    snapshot_keys: dict[str, int],
+    live_keys: dict[str, int],
+    *,
+    snapshot_revision: int = 100,
+    live_revision: int = 200,
+    all_names: bool = True,
 ) -> tuple[bool, Rows]:
     index = KeyIndex()
-    for key, revision in then.items():
+    for key, revision in snapshot_keys.items():
         index.add(f"/registry/{key}".encode(), memoryview(b""), revision)
-    comparison = KeyComparison(index, "/registry/", at, all_names=every_name)
-    for key, revision in sorted(now.items()):
+    comparison = KeyComparison(index, "/registry/", snapshot_revision, all_names=all_names)
+    for key, revision in sorted(live_keys.items()):
         comparison.add(f"/registry/{key}".encode(), revision)
-    return comparison.result(live_at)
+    return comparison.result(live_revision)
 
 
 def names_by_change(rows: Rows) -> dict[str, set[str]]:
@@ -41,17 +46,17 @@ def names_by_change(rows: Rows) -> dict[str, set[str]]:
     }
 
 
-def test_created_changed_and_deleted_keys() -> None:
-    then = {"configmaps/a/same": 5, "configmaps/a/other": 6, "configmaps/b/gone": 7, "minions/w1": 8}
-    now = {
+def test_created_changed_and_deleted_keys_are_reported() -> None:
+    snapshot_keys = {"configmaps/a/same": 5, "configmaps/a/other": 6, "configmaps/b/gone": 7, "minions/w1": 8}
+    live_keys = {
         "configmaps/a/same": 5,
         "configmaps/a/other": 101,
         "configmaps/b/new": 102,
         "minions/w1": 8,
         "minions/w2": 103,
     }
-    one_history, rows = compare(then, now)
-    assert one_history
+    same_history, rows = compare(snapshot_keys, live_keys)
+    assert same_history
     assert names_by_change(rows) == {
         "created": {"configmaps b/new", "nodes w2"},
         "changed": {"configmaps a/other"},
@@ -70,14 +75,14 @@ NAMES = st.sampled_from(
 
 
 @given(st.lists(st.tuples(NAMES, st.booleans()), max_size=40), st.lists(st.tuples(NAMES, st.booleans()), max_size=40))
-def test_counts_of_any_history(before: list[tuple[str, bool]], after: list[tuple[str, bool]]) -> None:
+def test_counts_match_any_history(before: list[tuple[str, bool]], after: list[tuple[str, bool]]) -> None:
     """Each write or deletion takes the next revision, as in etcd."""
     store: dict[str, int] = {}
     revision = 1
     snapshot: dict[str, int] = {}
     for number, (key, written) in enumerate([*before, *after]):
         if number == len(before):
-            snapshot, at = dict(store), revision
+            snapshot, snapshot_revision = dict(store), revision
         if written or key in store:
             revision += 1
         if written:
@@ -85,9 +90,9 @@ def test_counts_of_any_history(before: list[tuple[str, bool]], after: list[tuple
         else:
             store.pop(key, None)
     if not after:
-        snapshot, at = dict(store), revision
-    one_history, rows = compare(snapshot, store, at=at, live_at=revision)
-    assert one_history
+        snapshot, snapshot_revision = dict(store), revision
+    same_history, rows = compare(snapshot, store, snapshot_revision=snapshot_revision, live_revision=revision)
+    assert same_history
     assert sum(row.created.total for row in rows) == len(store.keys() - snapshot.keys())
     assert sum(row.deleted.total for row in rows) == len(snapshot.keys() - store.keys())
     both = store.keys() & snapshot.keys()
@@ -95,20 +100,20 @@ def test_counts_of_any_history(before: list[tuple[str, bool]], after: list[tuple
 
 
 def test_other_history_is_detected() -> None:
-    """The cluster was restored from an older snapshot since: other writes got the same revisions."""
-    then = {"pods/a/x": 5, "pods/a/y": 90}
-    for now in ({"pods/a/x": 5, "pods/a/z": 91}, {"pods/a/x": 80, "pods/a/y": 90}):
-        one_history, rows = compare(then, now)
-        assert not one_history
+    """The cluster was since restored from an older snapshot, so other writes reused the same revisions."""
+    snapshot_keys = {"pods/a/x": 5, "pods/a/y": 90}
+    for live_keys in ({"pods/a/x": 5, "pods/a/z": 91}, {"pods/a/x": 80, "pods/a/y": 90}):
+        same_history, rows = compare(snapshot_keys, live_keys)
+        assert not same_history
         assert names_by_change(rows)["changed"] == set()
-    assert names_by_change(compare(then, {"pods/a/x": 5, "pods/a/z": 91})[1])["created"] == {"pods a/z"}
-    assert not compare(then, {"pods/a/x": 5}, live_at=60)[0]
+    assert names_by_change(compare(snapshot_keys, {"pods/a/x": 5, "pods/a/z": 91})[1])["created"] == {"pods a/z"}
+    assert not compare(snapshot_keys, {"pods/a/x": 5}, live_revision=60)[0]
 
 
 def test_only_first_names_are_kept() -> None:
-    now = {f"pods/{namespace}/{number}": 101 + number for namespace in "ab" for number in range(9)}
-    now |= {f"persistentvolumes/pv-{number:02}": 150 + number for number in range(30)}
-    _, rows = compare({}, now, every_name=False)
+    live_keys = {f"pods/{namespace}/{number}": 101 + number for namespace in "ab" for number in range(9)}
+    live_keys |= {f"persistentvolumes/pv-{number:02}": 150 + number for number in range(30)}
+    _, rows = compare({}, live_keys, all_names=False)
     volumes, pods_a, _ = rows
     assert pods_a.created == Changes(total=9, names=("a/0", "a/1", "a/2"))
     assert (volumes.created.total, len(volumes.created.names)) == (30, 20)
@@ -118,7 +123,7 @@ def test_only_first_names_are_kept() -> None:
     ]
 
 
-def test_returning_volumes_have_handles() -> None:
+def test_deleted_volumes_are_listed_with_their_handles() -> None:
     reader = ContentsReader()
     value = volume_bytes("pv-1", "ebs.csi.aws.com", "vol-0a", ("shop", "data"))
     key = b"/registry/persistentvolumes/pv-1"
@@ -134,8 +139,8 @@ def test_seconds_lost_since_newest_renewal() -> None:
     assert (lost_history_s(renewed, 3700.0), lost_history_s(renewed, 5.0)) == (100, 0)
 
 
-def test_without_answers_last_write_comes_from_files() -> None:
-    views = masters()
-    assert "last wrote" not in explain_no_comparison(views)
-    views["master-2"] = altered(views["master-2"], data_written_s=1763845177)
-    assert explain_no_comparison(views).endswith("at 2025-11-22T20:59:37Z (clock of master-2)")
+def test_last_write_comes_from_files_if_no_member_responds() -> None:
+    facts = masters()
+    assert "last wrote" not in explain_no_comparison(facts)
+    facts["master-2"] = altered(facts["master-2"], data_written_s=1763845177)
+    assert explain_no_comparison(facts).endswith("at 2025-11-22T20:59:37Z (clock of master-2)")

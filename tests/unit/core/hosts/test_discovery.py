@@ -1,4 +1,4 @@
-"""The hosts of a cluster, as one master knows them."""
+"""Discovery of a cluster's hosts from one master."""
 
 from __future__ import annotations
 
@@ -22,18 +22,18 @@ from orchestrator.kubernetes.nodes import Node
 from tests.support.builders import altered, masters
 from tests.unit.distros.recordings import recorded
 
-VIEW = masters(quorum=True)["master-1"]
-MASTERS = tuple(Node(f"cp-{last}", "True", f"10.20.0.1{last}", is_control_plane=True) for last in (1, 2, 3))
+FACTS = masters(quorum=True)["master-1"]
+MASTERS = tuple(Node(f"cp-{index}", "True", f"10.20.0.1{index}", is_control_plane=True) for index in (1, 2, 3))
 WORKER = Node("node-1", "True", "10.20.0.21")
 
 
-def found(*nodes: Node, view: object = VIEW) -> DiscoveredHosts:
-    assert isinstance(view, type(VIEW))
-    return discover_hosts(view, "203.0.113.7", known_members(view), nodes)
+def discover(*nodes: Node, facts: object = FACTS) -> DiscoveredHosts:
+    assert isinstance(facts, type(FACTS))
+    return discover_hosts(facts, "203.0.113.7", known_members(facts), nodes)
 
 
-def test_masters_have_the_names_of_their_nodes_and_the_first_one_the_typed_address() -> None:
-    hosts = found(*MASTERS, WORKER)
+def test_masters_get_node_names_and_first_keeps_the_given_address() -> None:
+    hosts = discover(*MASTERS, WORKER)
     assert hosts.masters == (
         DraftHost("cp-1", "203.0.113.7"),
         DraftHost("cp-2", "10.20.0.12"),
@@ -42,42 +42,42 @@ def test_masters_have_the_names_of_their_nodes_and_the_first_one_the_typed_addre
     assert (hosts.workers, hosts.api_servers) == ((DraftHost("node-1", "10.20.0.21"),), ())
 
 
-def test_masters_without_nodes_have_the_names_of_their_members() -> None:
-    hosts = found(WORKER)
+def test_masters_without_nodes_get_member_names() -> None:
+    hosts = discover(WORKER)
     assert [host.name for host in hosts.masters] == ["etcd0", "etcd1", "etcd2"]
     assert hosts.workers == (DraftHost("node-1", "10.20.0.21"),)
 
 
-def test_api_servers_on_hosts_of_their_own() -> None:
-    assert VIEW.member.live is not None
-    apart = Node("api-a", "True", "10.20.0.31", is_control_plane=True)
+def test_separate_api_server_hosts_are_discovered() -> None:
+    assert FACTS.member.live is not None
+    api_node = Node("api-a", "True", "10.20.0.31", is_control_plane=True)
     leases = ("10.20.0.11", "10.20.0.12", "10.20.0.31", "10.20.0.32")
-    hosts = found(*MASTERS, apart, view=altered(VIEW, live=replace(VIEW.member.live, api_servers=leases)))
+    hosts = discover(*MASTERS, api_node, facts=altered(FACTS, live=replace(FACTS.member.live, api_servers=leases)))
     assert hosts.api_servers == (DraftHost("api-a", "10.20.0.31"), DraftHost("api-1", "10.20.0.32"))
 
 
-def test_a_master_that_is_down_tells_the_members_of_its_configuration() -> None:
+def test_members_come_from_configuration_if_etcd_is_down() -> None:
     down = masters()["master-1"]
     assert known_members(down) == {f"etcd{index}": (f"https://etcd{index}.kublr.local:2380",) for index in range(3)}
 
 
-def test_a_failed_look_at_nodes_says_why() -> None:
+def test_node_query_pages_and_reports_failures() -> None:
     with pytest.raises(ResponseError, match="cut"):
-        read_nodes(Output(None, failure=Failure.UNREACHABLE, detail="the line was cut"))
+        read_nodes(Output(None, failure=Failure.UNREACHABLE, detail="the connection was cut"))
     page = b'HTTP/1.1 200 OK\r\n\r\n{"header":{"revision":"9"},"count":"70","kvs":[{"key":"L3gvbm9kZS0x","value":""}]}'
     assert read_nodes(Output(0, page)) == ((), "node-1")
     with pytest.raises(ResponseError, match="the same page again"):
         read_nodes(Output(0, page), "node-1")
-    assert nodes_query(VIEW).values["first"] != nodes_query(VIEW, "node-1").values["first"]
+    assert nodes_query(FACTS).values["first"] != nodes_query(FACTS, "node-1").values["first"]
 
 
-def test_members_that_never_started_are_told_and_are_no_masters() -> None:
+def test_unstarted_members_are_reported_and_are_not_masters() -> None:
     urls = ("https://10.20.0.98:2380", "https://10.20.0.99:2380")
-    facts = recorded("master")
-    head, body = facts["peer_members"].split("[", 1)
+    raw_facts = recorded("master")
+    head, body = raw_facts["peer_members"].split("[", 1)
     added = "".join(f'{{"id":{number},"peerURLs":["{url}"]}},' for number, url in enumerate(urls, 1))
-    live = parse_live_member(facts | {"peer_members": f"{head}[{added}{body}"})
+    live = parse_live_member(raw_facts | {"peer_members": f"{head}[{added}{body}"})
     assert live is not None
     assert len(live.members) == 5
-    assert [host.name for host in found(view=altered(VIEW, live=live)).masters] == ["etcd0", "etcd1", "etcd2"]
-    assert all(url in told for url, told in zip(urls, unstarted_member_notes(live.members), strict=True))
+    assert [host.name for host in discover(facts=altered(FACTS, live=live)).masters] == ["etcd0", "etcd1", "etcd2"]
+    assert all(url in note for url, note in zip(urls, unstarted_member_notes(live.members), strict=True))

@@ -1,4 +1,4 @@
-"""A member that began a new, empty cluster on an empty disk does not speak for the others."""
+"""A member that started a new, empty cluster on an empty disk does not represent the other members."""
 
 from __future__ import annotations
 
@@ -13,46 +13,51 @@ from tests.support.builders import altered, inventory, masters
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 
 
-def began_anew(*down: str, uid: str | None = UID) -> dict[str, HostFacts]:
-    """master-1 lists only itself; of the others, these are down."""
-    views = masters(quorum=True)
-    alone = views["master-1"].member.live
-    assert alone
-    own = replace(alone, cluster_id="ff", members={"etcd0": alone.members["etcd0"]}, revision=90, kube_system_uid=uid)
+def with_new_cluster(*down: str, uid: str | None = UID) -> dict[str, HostFacts]:
+    """Return masters of which master-1 lists only itself and the named ones are down."""
+    facts = masters(quorum=True)
+    live = facts["master-1"].member.live
+    assert live
+    new_member = replace(
+        live, cluster_id="ff", members={"etcd0": live.members["etcd0"]}, revision=90, kube_system_uid=uid
+    )
     return {
-        "master-1": altered(views["master-1"], live=own),
-        **{name: altered(views[name], live=None) if name in down else views[name] for name in ("master-2", "master-3")},
+        "master-1": altered(facts["master-1"], live=new_member),
+        **{name: altered(facts[name], live=None) if name in down else facts[name] for name in ("master-2", "master-3")},
     }
 
 
-def test_a_healthy_cluster_is_not_doubted() -> None:
+def test_intact_cluster_is_not_suspected() -> None:
     assert list(suspect_new_clusters(masters(quorum=True))) == []
     assert list(suspect_new_clusters(masters())) == []
 
 
-def test_the_others_are_asked_for_the_namespace_that_it_serves() -> None:
-    found = list(suspect_new_clusters(began_anew("master-3")))
-    assert [(it.host, it.other) for it in found] == [("master-1", "master-2"), ("master-1", "master-3")]
-    assert {it.query.values["uid"] for it in found} == {UID}
+def test_other_masters_are_queried_for_the_suspects_namespace_uid() -> None:
+    suspects = list(suspect_new_clusters(with_new_cluster("master-3")))
+    assert [(suspect.host, suspect.other) for suspect in suspects] == [
+        ("master-1", "master-2"),
+        ("master-1", "master-3"),
+    ]
+    assert {suspect.query.values["uid"] for suspect in suspects} == {UID}
 
 
-def test_a_text_that_is_no_uid_reaches_no_other_host() -> None:
+def test_invalid_uid_is_not_sent_to_other_hosts() -> None:
     for uid in (None, "", "-f /etc/shadow", f"{UID}\n"):
-        assert list(suspect_new_clusters(began_anew(uid=uid))) == []
+        assert list(suspect_new_clusters(with_new_cluster(uid=uid))) == []
 
 
-def test_it_is_no_quorum_and_gives_no_backup() -> None:
-    views = mark_new_clusters(began_anew("master-2", "master-3"), {"master-1"})
-    assert backup_candidates(views) == ()
-    found = {it.name: it for it in check_quorum(inventory(), views, restores=False)}
-    assert set(found) == {"new-cluster", "member-down", "quorum-lost"}
-    assert "`salvage`" in found["new-cluster"].remedy
-    assert "no member of etcd answers" in found["quorum-lost"].what
+def test_new_cluster_is_neither_a_quorum_nor_a_backup_source() -> None:
+    facts = mark_new_clusters(with_new_cluster("master-2", "master-3"), {"master-1"})
+    assert backup_candidates(facts) == ()
+    findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
+    assert set(findings) == {"new-cluster", "member-down", "quorum-lost"}
+    assert "`salvage`" in findings["new-cluster"].remedy
+    assert "no etcd member responds" in findings["quorum-lost"].what
 
 
-def test_if_the_others_are_well_it_joins_them() -> None:
-    views = mark_new_clusters(began_anew(), {"master-1"})
-    assert {view.host for view in backup_candidates(views)} == {"master-2", "master-3"}
-    found = {it.name: it for it in check_quorum(inventory(), views, restores=False)}
-    assert set(found) == {"new-cluster", "quorum-healthy"}
-    assert "`join master-1`" in found["new-cluster"].remedy
+def test_join_is_suggested_if_the_other_members_are_healthy() -> None:
+    facts = mark_new_clusters(with_new_cluster(), {"master-1"})
+    assert {host_facts.host for host_facts in backup_candidates(facts)} == {"master-2", "master-3"}
+    findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
+    assert set(findings) == {"new-cluster", "quorum-healthy"}
+    assert "`join master-1`" in findings["new-cluster"].remedy

@@ -1,4 +1,4 @@
-"""Documents with one fault each, and every line that they must produce: (line, column, rest of the line)."""
+"""Invalid inventories and the error lines that each must produce, as `LINE:COLUMN message`."""
 
 from typing import NamedTuple
 
@@ -6,7 +6,7 @@ from orchestrator.distros import DISTROS
 
 
 class Case(NamedTuple):
-    """``text`` replaces all of `GOOD` or, if ``line`` is given, that line of it (the first is 1)."""
+    """An invalid inventory: ``text`` replaces line ``line`` (from 1) of `GOOD`, or all of `GOOD` if ``line`` is 0."""
 
     name: str
     text: str
@@ -33,9 +33,9 @@ bastions:
 """
 
 _NAME = "is not a name: a letter or digit, then letters, digits and . _ -"
-_PATH = "is not an absolute path without `.`, `..`, blanks or a trailing slash"
+_PATH = "is not an absolute path without `.`, `..`, spaces or a trailing slash"
 _PROGRAM = "is not a program (expected an absolute path, or the name of a program on the PATH)"
-_MORE = "contains more than an address; set the port with `port:`, without brackets"
+_NOT_ONLY_ADDRESS = "contains more than an address; set the port with `port:`, without brackets"
 _SETTINGS = "port, user, key, jump, sudo, host_key, known_hosts, config, units, paths"
 
 NUMBERS = (
@@ -60,7 +60,7 @@ NUMBERS = (
     Case(
         "underscore",
         "defaults: {port: 2_222}",
-        ("5:18 defaults.port: 2_222 is not the same number to every YAML reader; write 2222",),
+        ("5:18 defaults.port: 2_222 is not the same number to every YAML parser; write 2222",),
         5,
     ),
     Case(
@@ -76,45 +76,45 @@ NUMBERS = (
         5,
     ),
     Case(
-        "truth value",
+        "boolean",
         "defaults: {port: yes}",
-        ("5:18 defaults.port: yes is a truth value; expected a whole number",),
+        ("5:18 defaults.port: yes is a boolean; expected a whole number",),
         5,
     ),
     Case("too large", "defaults: {port: 65536}", ("5:18 defaults.port: 65536 is above 65535",), 5),
     Case("too small", "defaults: {port: 0}", ("5:18 defaults.port: 0 is below 1",), 5),
     Case("list for a number", "defaults: {port: [22]}", ("5:18 defaults.port: expected a whole number",), 5),
     Case(
-        "later format",
+        "newer format",
         "format: 2",
         ("1:9 format: the file is in format 2, written by a newer release; upgrade orchestrator",),
         1,
     ),
     Case(
-        "batch of none",
+        "batch of zero",
         "policies: {workers: {batch: 0}}",
         ("4:29 policies.workers.batch: 0 is neither a number of hosts (1 or more) nor 1% to 100%",),
         4,
     ),
     Case(
-        "batch beyond all",
+        "batch above 100%",
         "policies: {workers: {batch: 101%}}",
         ("4:29 policies.workers.batch: 101% is neither a number of hosts (1 or more) nor 1% to 100%",),
         4,
     ),
 )
 
-TEXTS = (
+STRINGS = (
     Case(
-        "truth value as a name",
+        "boolean as a name",
         "cluster: on",
-        ('2:10 cluster: on without quotes is a truth value in YAML; as text, write "on"',),
+        ('2:10 cluster: on without quotes is a boolean in YAML; as text, write "on"',),
         2,
     ),
     Case(
-        "truth value as a host's name",
+        "boolean as a host's name",
         "    no: {address: 10.0.0.1}",
-        ('8:5 masters.hosts.no: no without quotes is a truth value in YAML; as text, write "no"',),
+        ('8:5 masters.hosts.no: no without quotes is a boolean in YAML; as text, write "no"',),
         8,
     ),
     Case(
@@ -141,54 +141,54 @@ TEXTS = (
         ("2:9 cluster: is empty; set a value or delete the line",),
         2,
     ),
-    Case("blank in a name", "cluster: prod 1", (f"2:10 cluster: 'prod 1' {_NAME}",), 2),
+    Case("space in a name", "cluster: prod 1", (f"2:10 cluster: 'prod 1' {_NAME}",), 2),
     Case("option as a name", "cluster: -rf", (f"2:10 cluster: '-rf' {_NAME}",), 2),
     Case("line break in a name", 'cluster: "prod\\n"', (f"2:10 cluster: 'prod\\n' {_NAME}",), 2),
     Case("option as a login", "defaults: {user: -oX}", ("5:18 defaults.user: '-oX' is not a login name",), 5),
     Case(
-        "truth value as a choice",
+        "boolean as a choice",
         "policies: {volumes: no}",
         ('4:21 policies.volumes: no is not one of pause, none; did you mean "none"?',),
         4,
     ),
     Case(
-        "a hook with nothing to run",
+        "empty hook",
         "policies: {volumes: {hook: [], on: laptop}}",
         ("4:28 policies.volumes.hook: is empty; at least one entry is required",),
         4,
     ),
     Case(
-        "a hook for a shell",
+        "hook as a shell string",
         "policies: {volumes: {hook: put -a, on: laptop}}",
         ('4:28 policies.volumes.hook: expected a list; write `hook: ["put", "-a"]`',),
         4,
     ),
     Case(
-        "a hook beside the file",
+        "hook with a relative path",
         "policies: {volumes: {hook: [./put], on: laptop}}",
         (f"4:28 policies.volumes.hook: './put' {_PROGRAM}",),
         4,
     ),
     Case(
-        "a hook that is an assignment",
+        "hook that looks like an assignment",
         "policies: {volumes: {hook: [/a=b], on: laptop}}",
         (f"4:28 policies.volumes.hook: '/a=b' {_PROGRAM}",),
         4,
     ),
     Case(
-        "a truth value as an argument",
+        "a boolean as an argument",
         "policies: {volumes: {hook: [put, no], on: laptop}}",
-        ('4:34 policies.volumes.hook[1]: no without quotes is a truth value in YAML; as text, write "no"',),
+        ('4:34 policies.volumes.hook[1]: no without quotes is a boolean in YAML; as text, write "no"',),
         4,
     ),
     Case(
-        "a hook nowhere",
+        "unknown hook location",
         "policies: {volumes: {hook: [put], on: host}}",
         ("4:39 policies.volumes.on: host is not one of laptop, masters",),
         4,
     ),
     Case(
-        "a misspelt key of a hook",
+        "misspelled hook key",
         "policies: {volumes: {hook: [put], on: laptop, rerun: true}}",
         ('4:47 policies.volumes.rerun: unknown key; did you mean "rerunnable"?',),
         4,
@@ -219,19 +219,19 @@ TEXTS = (
     ),
     Case("root as a path", "defaults: {paths: {state: /}}", (f"5:27 defaults.paths.state: '/' {_PATH}",), 5),
     Case(
-        "blank in a path",
+        "space in a path",
         "defaults: {paths: {state: /a b}}",
         (f"5:27 defaults.paths.state: '/a b' {_PATH}",),
         5,
     ),
     Case(
-        "unit with a blank",
+        "unit with a space",
         "defaults: {units: {kublr: kublr agent}}",
         ("5:27 defaults.units.kublr: 'kublr agent' is not a systemd unit name",),
         5,
     ),
     Case(
-        "host key cut off",
+        "truncated host key",
         "defaults: {host_key: ['SHA256:abc']}",
         ("5:23 defaults.host_key[0]: 'SHA256:abc' is not a host key: SHA256: and 43 characters, or a public key line",),
         5,
@@ -243,7 +243,7 @@ TEXTS = (
         5,
     ),
     Case(
-        "private key where its file belongs",
+        "private key instead of its path",
         "defaults:\n  key: |\n    -----BEGIN OPENSSH PRIVATE KEY-----\n    c2VjcmV0",
         ("6:8 defaults.key: '-----BEGIN OPENSSH PRIVATE KEY-----\\nc...' is not a file name",),
         5,
@@ -264,8 +264,8 @@ ADDRESSES = tuple(
         ("10.0.0", "'10.0.0' is not an IP address"),
         ("010.0.0.1", "'010.0.0.1' is not an IP address"),
         ("'fe80:::1'", "'fe80:::1' is not an IP address"),
-        ("10.0.0.1:22", f"'10.0.0.1:22' {_MORE}"),
-        ("'[::1]'", f"'[::1]' {_MORE}"),
+        ("10.0.0.1:22", f"'10.0.0.1:22' {_NOT_ONLY_ADDRESS}"),
+        ("'[::1]'", f"'[::1]' {_NOT_ONLY_ADDRESS}"),
         ("root@m1", "'root@m1' contains a login name; set it with `user:`"),
         ("-m1", "'-m1' is neither an IP address nor a DNS name"),
         ("m1;id", "'m1;id' is neither an IP address nor a DNS name"),
@@ -273,10 +273,12 @@ ADDRESSES = tuple(
 )
 
 KEYS = (
-    Case("near", "defaults: {prot: 22}", ('5:12 defaults.prot: unknown key; did you mean "port"?',), 5),
-    Case("far", "defaults: {vault: 22}", (f"5:12 defaults.vault: unknown key; known: {_SETTINGS}",), 5),
+    Case("close to a known key", "defaults: {prot: 22}", ('5:12 defaults.prot: unknown key; did you mean "port"?',), 5),
     Case(
-        "of another tool",
+        "unlike any known key", "defaults: {vault: 22}", (f"5:12 defaults.vault: unknown key; known: {_SETTINGS}",), 5
+    ),
+    Case(
+        "Ansible variable",
         "defaults: {ansible_user: ops}",
         ('5:12 defaults.ansible_user: unknown key; did you mean "user"?',),
         5,
@@ -288,7 +290,7 @@ KEYS = (
         5,
     ),
     Case(
-        "in a host, and what it was meant for is missing",
+        "misspelled required key",
         "    m1: {adress: 10.0.0.1}",
         (
             "8:5 masters.hosts.m1.address: missing: IP address or DNS name that the laptop (or bastion) connects to.",
@@ -297,7 +299,7 @@ KEYS = (
         8,
     ),
     Case(
-        "missing at the top",
+        "missing top-level key",
         "# none",
         ("1:1 cluster: missing: Name of the cluster. You type it to confirm a restore.",),
         2,
@@ -314,7 +316,7 @@ KEYS = (
         ("9:5 masters.hosts.m1: duplicate key; the first is at 8:5",),
         8,
     ),
-    Case("a list", "? [a, b]\n: 1", ("5:3 a key must be a plain word",), 5),
+    Case("list as a key", "? [a, b]\n: 1", ("5:3 a key must be a plain word",), 5),
     Case(
         "merge of text",
         "defaults: {<<: ops}",
@@ -329,7 +331,7 @@ KEYS = (
     ),
 )
 
-BETWEEN_KEYS = (
+CROSS_REFERENCES = (
     Case(
         "name in two groups",
         "    m1: {address: 10.0.0.9}",
@@ -349,7 +351,7 @@ BETWEEN_KEYS = (
         12,
     ),
     Case(
-        "same address, spelt otherwise",
+        "same address, spelled differently",
         "    m1: {address: 'fd00:0::1'}\n    m2: {address: 'FD00::1'}\n"
         "    m3: {address: M.}\n    m4: {address: m}\n"
         "    m5: {address: m, port: 2222}",
@@ -367,19 +369,19 @@ BETWEEN_KEYS = (
         12,
     ),
     Case(
-        "jump to nobody",
+        "jump to an unknown host",
         "    m1: {address: 10.0.0.1, jump: b2}",
         ("8:35 masters.hosts.m1.jump: b2 is not a bastion; known: b1",),
         8,
     ),
     Case(
-        "jump over a master",
+        "jump through a master",
         "    m1: {address: 10.0.0.1, jump: m2}",
         ("8:35 masters.hosts.m1.jump: m2 is in masters; a jump must be in bastions",),
         8,
     ),
     Case(
-        "jump of the defaults, told once",
+        "jump in the defaults, reported once",
         "defaults: {jump: b2}",
         ("5:18 defaults.jump: b2 is not a bastion; known: b1",),
         5,
@@ -387,14 +389,14 @@ BETWEEN_KEYS = (
     Case(
         "bastion through itself",
         "defaults: {jump: b1}",
-        ("5:18 defaults.jump: the jumps form a circle: b1 -> b1; set `jump: none` on one of them",),
+        ("5:18 defaults.jump: the jumps form a cycle: b1 -> b1; set `jump: none` on one of them",),
         5,
     ),
     Case(
-        "circle of bastions, told once",
+        "cycle of bastions, reported once",
         "    b1: {address: b1, jump: b3}\n    b2: {address: b2, jump: b1}\n    b3: {address: b3, jump: b2}",
         (
-            "15:29 bastions.hosts.b1.jump: the jumps form a circle: b1 -> b3 -> b2 -> b1; "
+            "15:29 bastions.hosts.b1.jump: the jumps form a cycle: b1 -> b3 -> b2 -> b1; "
             "set `jump: none` on one of them",
         ),
         15,
@@ -418,7 +420,7 @@ BETWEEN_KEYS = (
     ),
 )
 
-WHOLE = (
+DOCUMENTS = (
     Case("empty", "# nothing\n", ("1:1 the file is empty; start with a copy of inventories/kublr-minimal.yml",)),
     Case("null", "~\n", ("1:1 is empty; set a value or delete the line",)),
     Case("a list", "- a\n", ("1:1 expected a mapping (key: value lines)",)),
@@ -447,7 +449,7 @@ WHOLE = (
         ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",),
     ),
     Case(
-        "aliases that unfold to ten billion",
+        "aliases that expand to ten billion",
         "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 11)),
         ("1:1 exceeds the limit of 200,000 values, counting each alias as its content",),
     ),
@@ -462,11 +464,11 @@ CASES = {
     f"{table}: {case.name}": case
     for table, cases in (
         ("numbers", NUMBERS),
-        ("texts", TEXTS),
+        ("strings", STRINGS),
         ("addresses", ADDRESSES),
         ("keys", KEYS),
-        ("between keys", BETWEEN_KEYS),
-        ("whole", WHOLE),
+        ("cross-references", CROSS_REFERENCES),
+        ("documents", DOCUMENTS),
     )
     for case in cases
 }

@@ -1,4 +1,4 @@
-"""Ansible's inventories become ours."""
+"""Conversion of Ansible inventories."""
 
 from __future__ import annotations
 
@@ -70,12 +70,12 @@ all:
 """
 
 LOGIN = {"ansible_user": "ops", "ansible_port": 2222, "ansible_ssh_private_key_file": "~/.ssh/prod"}
-LISTED = json.dumps(
+JSON = json.dumps(
     {
         "_meta": {
             "hostvars": {
-                name: {**LOGIN, **own}
-                for name, own in {
+                name: {**LOGIN, **host_vars}
+                for name, host_vars in {
                     "node1": {"ansible_host": "95.54.0.12"},
                     "node2": {"ansible_host": "95.54.0.13"},
                     "node3": {"ip": "10.3.0.3"},
@@ -94,15 +94,15 @@ LISTED = json.dumps(
 )
 
 
-def drafted(text: str, name: str = "prod") -> tuple[Draft, tuple[str, ...]]:
+def convert(text: str, name: str = "prod") -> tuple[Draft, tuple[str, ...]]:
     data = read_yaml(text, as_ansible=True).data
     assert is_ansible(text, data)
     return draft_from_ansible(read_groups(text, data), name, "kubeadm")
 
 
-@pytest.mark.parametrize("text", [INI, YAML, LISTED], ids=["ini", "yaml", "json"])
-def test_every_format(text: str) -> None:
-    assert drafted(text) == (
+@pytest.mark.parametrize("text", [INI, YAML, JSON], ids=["ini", "yaml", "json"])
+def test_all_formats_give_the_same_draft(text: str) -> None:
+    assert convert(text) == (
         Draft(
             cluster="prod",
             distribution="kubeadm",
@@ -121,8 +121,8 @@ def test_every_format(text: str) -> None:
     )
 
 
-def test_etcd_on_hosts_of_its_own() -> None:
-    draft, _ = drafted("[etcd]\ne1\ne2\ne3\n[kube-master]\ncp1\ncp2\n[kube-node]\nw1\n")
+def test_separate_etcd_hosts_become_masters() -> None:
+    draft, _ = convert("[etcd]\ne1\ne2\ne3\n[kube-master]\ncp1\ncp2\n[kube-node]\nw1\n")
     assert [host.name for host in draft.masters] == ["e1", "e2", "e3"]
     assert [host.name for host in draft.api_servers] == ["cp1", "cp2"]
     assert [host.name for host in draft.workers] == ["w1"]
@@ -130,16 +130,16 @@ def test_etcd_on_hosts_of_its_own() -> None:
 
 def test_groups_without_roles_are_refused() -> None:
     with pytest.raises(UsageError, match=r"no group names the masters .* the file has ungrouped, web"):
-        drafted("[web]\na\n")
+        convert("[web]\na\n")
 
 
-def test_apostrophes_are_text_but_on_a_hosts_line() -> None:
-    drafted("[etcd]\na\n[all:vars]\nmotd=Don't touch\n")
-    with pytest.raises(UsageError, match="cannot read the line"):
-        drafted("[etcd]\na motd=Don't\n")
+def test_unbalanced_apostrophe_is_an_error_only_on_host_lines() -> None:
+    convert("[etcd]\na\n[all:vars]\nmotd=Don't touch\n")
+    with pytest.raises(UsageError, match="cannot read line 2"):
+        convert("[etcd]\na motd=Don't\n")
 
 
-def test_our_own_inventory_is_not_taken_for_one() -> None:
+def test_native_inventory_is_not_detected_as_ansible() -> None:
     for text in (
         "format: 1\nmasters: {hosts: {}}\n",
         "masters: {hosts: {a: {address: b}}}\n",
@@ -151,9 +151,9 @@ def test_our_own_inventory_is_not_taken_for_one() -> None:
         assert not is_ansible(text, read_yaml(text).data)
 
 
-def logins(text: str) -> dict[str, str]:
+def routes(text: str) -> dict[str, str]:
     """Return each host's route in the written file, as `ssh -J` takes it."""
-    inventory = load_draft(drafted(text)[0], "test")
+    inventory = load_draft(convert(text)[0], "test")
     return {
         host.name: ",".join(f"{hop.user}@{hop.address}:{hop.port}" for hop in (*inventory.bastions_to(host), host))
         for host in (*inventory.hosts_to_stop, *inventory.workers)
@@ -174,21 +174,21 @@ def logins(text: str) -> dict[str, str]:
 )
 def test_each_host_keeps_its_own_route(line: str, route: str) -> None:
     text = f"[etcd]\na {line}\nb\n[all:vars]\nansible_user=ops\n"
-    assert logins(text) == {"a": route, "b": "ops@b:None"}
-    assert drafted(text)[0].left_out == ()
+    assert routes(text) == {"a": route, "b": "ops@b:None"}
+    assert convert(text)[0].left_out == ()
 
 
 @pytest.mark.parametrize(
     ("masters", "workers"), [("master", "node"), ("K8s-Masters", "k8s_workers"), ("controlplane", "worker_nodes")]
 )
-def test_other_names_of_groups(masters: str, workers: str) -> None:
-    draft, _ = drafted(f"[{masters}]\nm\n[{workers}]\nw\n[gpu]\ng\n")
+def test_alternative_group_names_are_recognized(masters: str, workers: str) -> None:
+    draft, _ = convert(f"[{masters}]\nm\n[{workers}]\nw\n[gpu]\ng\n")
     assert (draft.masters, draft.workers) == ((DraftHost("m", "m"),), (DraftHost("w", "w"),))
-    assert [sentence.partition(":")[0] for sentence in draft.left_out] == ["g (in the group gpu)"]
+    assert [note.partition(":")[0] for note in draft.left_out] == ["g (in the group gpu)"]
 
 
-def test_what_is_left_out_is_named_without_its_value() -> None:
-    draft, unknown = drafted("""
+def test_left_out_settings_are_named_without_their_values() -> None:
+    draft, unknown = convert("""
 etcd:
   vars: {ansible_become_password: s3cret, ansible_become: true, ansible_python_interpreter: auto}
   hosts:
@@ -197,7 +197,7 @@ etcd:
 masters:
   hosts: {alias: {ansible_host: A}}
 """)
-    assert [sentence.partition(":")[0] for sentence in draft.left_out] == [
+    assert [note.partition(":")[0] for note in draft.left_out] == [
         "the host alias",
         "ansible_become_method of a",
         "ansible_become_password of a, b",
@@ -211,10 +211,10 @@ masters:
     assert [host.address for host in load_draft(draft, "test").hosts] == ["a", "b"]
 
 
-def test_kubeasz_has_units_and_its_own_node_names() -> None:
+def test_kubeasz_is_detected_as_systemd_and_keeps_node_names() -> None:
     text = "[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1 k8s_nodename='m-01'\n"
     assert guess_from_ansible(read_groups(text, None))[0] == "systemd"
-    assert drafted(text)[0].masters[0].node == "m-01"
+    assert convert(text)[0].masters[0].node == "m-01"
 
 
 @pytest.mark.parametrize(
@@ -227,12 +227,12 @@ def test_kubeasz_has_units_and_its_own_node_names() -> None:
         ("".join(f"[g{n}:children]\ng{n + 1}\n" for n in range(1500)), "limit of 50 levels"),
         ("".join(f"[g{n}]\n" for n in range(3000)), "limit of 2,000 groups"),
         ("[a]\nw[1:9000]\n" + "".join(f"[g{n}:children]\na\n" for n in range(1900)), "limit of 100,000 entries"),
-        ("[etcd:children]\na\n[a:children]\netcd\n", "form a circle"),
+        ("[etcd:children]\na\n[a:children]\netcd\n", "form a cycle"),
         ("[etcd]\nw[1:c]\n", "invalid range"),
         ("[etcd]\na\n[ kube_node ]\nw\n", "line 3: expected"),
     ],
     ids=lambda text: text[:20],
 )
-def test_limits_and_faults_are_named(text: str, message: str) -> None:
+def test_exceeded_limits_and_syntax_errors_are_reported(text: str, message: str) -> None:
     with pytest.raises(UsageError, match=message):
-        drafted(text)
+        convert(text)

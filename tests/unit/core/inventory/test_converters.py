@@ -1,4 +1,4 @@
-"""The files of other tools: which tool's each is, and the hosts that it names."""
+"""Host files of other tools: detecting their kind and reading their hosts."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ FILES = {
 
 
 @pytest.mark.parametrize("kind", HostFileKind)
-def test_each_file_is_called_what_it_is(kind: HostFileKind, tmp_path: Path) -> None:
+def test_file_kind_is_detected(kind: HostFileKind, tmp_path: Path) -> None:
     assert detect_file_kind(FILES[kind], read_yaml(FILES[kind]).data) is kind
     file = tmp_path / "file"
     file.write_text(FILES[kind])
@@ -63,11 +63,11 @@ def test_ansible_inventory_is_used_directly_only_if_every_address_is_known(tmp_p
         load_inventory(file)
 
 
-async def test_kubeones_bastion_and_static_workers(tmp_path: Path) -> None:
+async def test_kubeone_bastion_and_static_workers_are_converted(tmp_path: Path) -> None:
     key = "ssh-ed25519 AAAA"
-    gate = {"bastion": "192.0.2.9", "bastion_port": 2200, "bastion_host_key": key, "ssh_private_key_file": "id"}
+    bastion = {"bastion": "192.0.2.9", "bastion_port": 2200, "bastion_host_key": key, "ssh_private_key_file": "id"}
     outputs = {
-        "kubeone_hosts": {"control_plane": {**CONTROL_PLANE, **gate, "hostnames": ["cp-0"]}},
+        "kubeone_hosts": {"control_plane": {**CONTROL_PLANE, **bastion, "hostnames": ["cp-0"]}},
         "kubeone_static_workers": {"a": {"private_address": ["10.0.0.9"], "hostnames": ["w"], "ssh_user": "core"}},
         "kubeone_workers": {"pool": {}},
     }
@@ -85,7 +85,7 @@ async def test_kubeones_bastion_and_static_workers(tmp_path: Path) -> None:
     assert draft.left_out[0].startswith("the workers pool:")
 
 
-async def test_terraforms_output_for_kubeone(tmp_path: Path) -> None:
+async def test_kubeone_terraform_output_is_converted(tmp_path: Path) -> None:
     file = tmp_path / "tf.json"
     file.write_text(FILES[HostFileKind.TERRAFORM])
     draft, _ = await draft_from_file(file, "")
@@ -93,7 +93,7 @@ async def test_terraforms_output_for_kubeone(tmp_path: Path) -> None:
     assert draft.masters == (DraftHost("cp-0", "10.0.0.1"), DraftHost("cp-1", "10.0.0.2"))
 
 
-async def test_terraforms_outputs_that_are_lists_of_addresses(tmp_path: Path) -> None:
+async def test_terraform_address_lists_are_converted(tmp_path: Path) -> None:
     outputs = {"masters": ["10.0.0.1"], "workers": {"w-1": "10.0.0.9"}}
     file = tmp_path / "tf.json"
     file.write_text(json.dumps({name: {"type": "list", "value": value} for name, value in outputs.items()}))
@@ -110,14 +110,14 @@ def node(name: str, address: str, **labels: str) -> dict[str, Any]:
     return {"metadata": {"name": name, "labels": labels}, "status": {"addresses": addresses}}
 
 
-def test_nodes_of_a_cluster_by_their_role() -> None:
+def test_nodes_are_grouped_by_role() -> None:
     master = node("m-1", "10.0.0.1", **{"node-role.kubernetes.io/control-plane": ""})
     draft = draft_from_nodes([node("w-1", "10.0.0.9"), master], "", "kubeadm")
     assert (draft.masters, draft.workers) == ((DraftHost("m-1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
 
 
 @pytest.mark.parametrize("kind", [HostFileKind.RKE, HostFileKind.K0SCTL])
-async def test_clusters_that_cannot_be_restored_yet(kind: HostFileKind, tmp_path: Path) -> None:
+async def test_unsupported_cluster_kinds_are_refused(kind: HostFileKind, tmp_path: Path) -> None:
     file = tmp_path / "cluster.yml"
     file.write_text(FILES[kind])
     with pytest.raises(UsageError, match="this program cannot restore that yet"):

@@ -1,4 +1,4 @@
-"""The file that `init` writes: an inventory that reads as what was found."""
+"""The file that `init` writes loads as an inventory of the discovered hosts."""
 
 from __future__ import annotations
 
@@ -19,48 +19,50 @@ KEY = "SHA256:" + "a+/" * 14 + "b"
 MASTERS = (DraftHost("cp-1", "203.0.113.7", KEY), DraftHost("cp-2", "fd00::12"), DraftHost("cp-3", "cp-3.example.com"))
 
 
-def read(draft: Draft) -> Inventory:
+def round_trip(draft: Draft) -> Inventory:
     return parse_inventory(read_yaml(render_draft(draft, read_templates())), "x.yml", DISTROS)
 
 
 @pytest.mark.parametrize("distribution", DISTROS)
-def test_the_file_reads_as_the_draft(distribution: str) -> None:
-    apart = (DraftHost("api-1", "10.0.0.9"),) if DISTROS[distribution].allows_separate_api_hosts else ()
+def test_rendered_file_matches_the_draft(distribution: str) -> None:
+    api_servers = (DraftHost("api-1", "10.0.0.9"),) if DISTROS[distribution].allows_separate_api_hosts else ()
     workers = (DraftHost("node-1", "10.0.0.21"),)
-    found = read(Draft("prod", distribution, Login("ops", "cp-1", 2222), "/home/ops/a key", MASTERS, apart, workers))
-    assert (found.cluster, found.distribution) == ("prod", distribution)
-    assert [(host.name, host.address, host.role) for host in found.hosts] == [
+    inventory = round_trip(
+        Draft("prod", distribution, Login("ops", "cp-1", 2222), "/home/ops/a key", MASTERS, api_servers, workers)
+    )
+    assert (inventory.cluster, inventory.distribution) == ("prod", distribution)
+    assert [(host.name, host.address, host.role) for host in inventory.hosts] == [
         *((host.name, host.address, Role.MASTER) for host in MASTERS),
         *((host.name, host.address, Role.WORKER) for host in workers),
-        *((host.name, host.address, Role.API) for host in apart),
+        *((host.name, host.address, Role.API) for host in api_servers),
     ]
-    assert {(host.user, host.port, host.key) for host in found.hosts} == {("ops", 2222, "/home/ops/a key")}
-    assert [host.host_key for host in found.masters] == [(KEY,), (), ()]
+    assert {(host.user, host.port, host.key) for host in inventory.hosts} == {("ops", 2222, "/home/ops/a key")}
+    assert [host.host_key for host in inventory.masters] == [(KEY,), (), ()]
 
 
-def test_characters_that_only_yaml_minds_are_escaped() -> None:
+def test_characters_special_to_yaml_are_escaped() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "/a\x85b\x7f", MASTERS[:1])
     assert '"/a\\U00000085b\\U0000007f"' in render_draft(draft, read_templates())
 
 
-def test_file_says_what_starts_etcd() -> None:
+def test_comment_describes_how_etcd_runs() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1], etcd="a unit of systemd")
     assert "distribution: kubeadm   # etcd is a unit of systemd\n" in render_draft(draft, read_templates())
-    assert read(draft) == read(replace(draft, etcd=""))
+    assert round_trip(draft) == round_trip(replace(draft, etcd=""))
 
 
-def test_without_a_login_the_ssh_config_decides() -> None:
-    (host,) = read(Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1])).hosts
+def test_missing_login_is_left_to_ssh_config() -> None:
+    (host,) = round_trip(Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1])).hosts
     assert (host.user, host.port, host.key) == (None, None, None)
 
 
-def test_names_of_hosts_cannot_add_keys() -> None:
-    """A name is what a host says: it must not get into the file as anything but a name."""
-    evil = DraftHost("cp: {address: x}\n  defaults: {config: /evil}", "10.0.0.1")
-    (host,) = read(Draft("no", "kubeadm", Login("", "x", None), "", (evil,))).hosts
+def test_host_names_cannot_inject_keys() -> None:
+    """Names come from the hosts, so they must not be able to change the file's structure."""
+    malicious = DraftHost("cp: {address: x}\n  defaults: {config: /evil}", "10.0.0.1")
+    (host,) = round_trip(Draft("no", "kubeadm", Login("", "x", None), "", (malicious,))).hosts
     assert (host.address, host.config) == ("10.0.0.1", None)
     with pytest.raises(UsageError, match="neither an IP address nor a DNS name"):
-        read(Draft("x", "kubeadm", Login("", "x", None), "", (DraftHost("cp-1", "a}, config: /evil, b: {"),)))
+        round_trip(Draft("x", "kubeadm", Login("", "x", None), "", (DraftHost("cp-1", "a}, config: /evil, b: {"),)))
 
 
 @pytest.mark.parametrize(
@@ -72,7 +74,7 @@ def test_names_of_hosts_cannot_add_keys() -> None:
         (("10.0.0.1",), "cluster"),
     ],
 )
-def test_the_cluster_is_named_after_its_masters(names: tuple[str, ...], cluster: str) -> None:
+def test_cluster_name_is_derived_from_master_names(names: tuple[str, ...], cluster: str) -> None:
     assert derive_cluster_name(tuple(DraftHost(name, "x") for name in names)) == cluster
 
 
@@ -87,12 +89,12 @@ def test_the_cluster_is_named_after_its_masters(names: tuple[str, ...], cluster:
         ("fd00::1", Login("", "fd00::1", None)),
     ],
 )
-def test_logins_as_ssh_takes_them(typed: str, login: Login) -> None:
+def test_ssh_style_logins_are_parsed(typed: str, login: Login) -> None:
     assert parse_login(typed) == login
 
 
 @pytest.mark.parametrize("typed", ["", "ops@", "cp-1:port", "cp-1:99999", "cp 1", "[fd00::1", "cp-1:"])
-def test_other_logins_are_refused(typed: str) -> None:
+def test_invalid_logins_are_refused(typed: str) -> None:
     with pytest.raises(UsageError, match="is not a login"):
         parse_login(typed)
 
@@ -109,6 +111,6 @@ def test_init_does_not_name_a_cluster_after_a_role(cluster: str, file_stem: str,
     assert distinctive_name(Draft(cluster, "kubeadm", Login("", "", None), "", MASTERS), file_stem) == name
 
 
-def test_left_out_names_stay_comments() -> None:
+def test_left_out_notes_cannot_escape_their_comment() -> None:
     draft = Draft("prod", "kubeadm", Login("", "", None), "", MASTERS, left_out=("a\ndefaults: {user: root}",))
-    assert read(draft).masters[0].user is None
+    assert round_trip(draft).masters[0].user is None

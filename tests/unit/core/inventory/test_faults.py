@@ -1,4 +1,4 @@
-"""Every fault of an inventory is reported at once, each at its line and column, with what was probably meant."""
+"""All errors in an inventory are reported at once, each with its line, its column and a likely correction."""
 
 from pathlib import Path
 
@@ -30,7 +30,7 @@ def test_good_document_has_no_fault(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
-def test_fault_is_reported_at_its_place(case: Case, tmp_path: Path) -> None:
+def test_fault_is_reported_at_its_line_and_column(case: Case, tmp_path: Path) -> None:
     file = tmp_path / "prod.yml"
     file.write_text(_text(case))
     error = _error_of(file)
@@ -41,13 +41,13 @@ def test_fault_is_reported_at_its_place(case: Case, tmp_path: Path) -> None:
     assert error.exit_code == 64
 
 
-def test_file_that_is_not_utf_8(tmp_path: Path) -> None:
+def test_non_utf_8_file_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "latin.yml"
     file.write_bytes("format: 1\ncluster: m\xfcnchen\n".encode("latin-1"))
     assert _error_of(file).message == f"{file}:2:11 not UTF-8: save the file as UTF-8"
 
 
-def test_missing_file(tmp_path: Path) -> None:
+def test_missing_file_suggests_init(tmp_path: Path) -> None:
     error = _error_of(tmp_path / "none.yml")
     assert error.message == (
         f"no inventory {tmp_path}/none.yml: name one with -i, or write one: orchestrator init USER@MASTER"
@@ -55,11 +55,11 @@ def test_missing_file(tmp_path: Path) -> None:
     assert error.next_step == suggest_external("orchestrator", "init", "--help")
 
 
-def test_folder_instead_of_file(tmp_path: Path) -> None:
+def test_directory_is_refused(tmp_path: Path) -> None:
     assert _error_of(tmp_path).message == f"cannot read the inventory {tmp_path}: Is a directory"
 
 
-def test_snapshot_given_by_mistake(tmp_path: Path) -> None:
+def test_oversized_file_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "snapshot.db"
     with file.open("wb") as stream:
         stream.truncate(5 << 20)
@@ -67,8 +67,8 @@ def test_snapshot_given_by_mistake(tmp_path: Path) -> None:
     assert _error_of(Path("/dev/zero")).message == "the inventory /dev/zero exceeds the limit of 4 MiB"
 
 
-def test_home_folder_of_unknown_user(tmp_path: Path) -> None:
+def test_home_directory_of_unknown_user_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "prod.yml"
     file.write_text(GOOD.replace("user: ops", "key: ~nobody-of-that-name/key"))
-    message = "~nobody-of-that-name/key: home folder does not exist; write the full path in the inventory"
+    message = "~nobody-of-that-name/key: home directory does not exist; write the full path in the inventory"
     assert _error_of(file).message == message

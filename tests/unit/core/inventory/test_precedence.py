@@ -39,7 +39,7 @@ _SETTINGS = st.fixed_dictionaries(
 
 @st.composite
 def _documents(draw: st.DrawFn) -> dict[str, Any]:
-    """A whole document: one to five masters, sometimes workers, and the bastion that any host may use."""
+    """Draw a document with one to five masters, optional workers, and a bastion that any host may use."""
     names = draw(st.lists(_NAMES.filter(lambda name: name != "gate"), min_size=1, max_size=8, unique=True))
     hosts = {name: {"address": f"10.0.0.{number}"} | draw(_SETTINGS) for number, name in enumerate(names, start=1)}
     masters, workers = names[:5], names[5:]
@@ -56,17 +56,17 @@ def _documents(draw: st.DrawFn) -> dict[str, Any]:
     return document
 
 
-def _expected(document: dict[str, Any], group: str, name: str, key: str, below: str | None = None) -> Any:
-    """Return the value of the last layer that has the setting: the simplest specification."""
+def _expected(document: dict[str, Any], group: str, name: str, key: str, subkey: str | None = None) -> Any:
+    """Return the value from the last layer that has the setting. This is the reference implementation."""
     layers = [
         document["defaults"],
         document[group].get("settings", {}),
         document[group]["hosts"][name],
     ]
-    if below is not None:
+    if subkey is not None:
         layers = [layer.get(key, {}) for layer in layers]
-    written = [layer[below or key] for layer in layers if (below or key) in layer]
-    return written[-1] if written else None
+    values = [layer[subkey or key] for layer in layers if (subkey or key) in layer]
+    return values[-1] if values else None
 
 
 @given(_documents())
@@ -86,10 +86,10 @@ def _assert_resolved(document: dict[str, Any], group: str, host: Host) -> None:
         assert list(getattr(host, key)) == (_expected(document, group, host.name, key) or [])
     for key in ("units", "paths"):
         resolved = getattr(host, key)
-        for below, default in type(resolved)().model_dump().items():
+        for subkey, default in type(resolved)().model_dump().items():
             if key == "units":
-                default = DISTROS[document["distribution"]].default_units.get(below, default)
-            assert getattr(resolved, below) == (_expected(document, group, host.name, key, below) or default)
+                default = DISTROS[document["distribution"]].default_units.get(subkey, default)
+            assert getattr(resolved, subkey) == (_expected(document, group, host.name, key, subkey) or default)
 
 
 @given(_documents())
@@ -110,7 +110,7 @@ def test_absent_settings_stay_unset(tmp_path: Path) -> None:
     assert inventory.policies.workers == WorkerPolicy(batch=1, max_failures=0, ready_timeout_s=600)
 
 
-def test_anchors_and_merge_keys(tmp_path: Path) -> None:
+def test_anchors_and_merge_keys_are_resolved(tmp_path: Path) -> None:
     file = tmp_path / "merge.yml"
     file.write_text(
         "format: 1\ncluster: c\ndistribution: kublr\n"
@@ -120,11 +120,11 @@ def test_anchors_and_merge_keys(tmp_path: Path) -> None:
         "    m2: {<<: *first, address: m2}\n"
         "    m3: {<<: [{user: root}, *first], address: m3}\n"
     )
-    shown = [(host.address, host.user, host.port) for host in load_inventory(file).hosts]
-    assert shown == [("m1", "ops", 2222), ("m2", "ops", 2222), ("m3", "root", 2222)]
+    logins = [(host.address, host.user, host.port) for host in load_inventory(file).hosts]
+    assert logins == [("m1", "ops", 2222), ("m2", "ops", 2222), ("m3", "root", 2222)]
 
 
-def test_quoted_yaml_traps_are_text(tmp_path: Path) -> None:
+def test_quoted_booleans_and_numbers_stay_strings(tmp_path: Path) -> None:
     file = tmp_path / "quoted.yml"
     file.write_text(
         'format: 1\ncluster: "no"\ndistribution: kublr\nmasters: {hosts: {"022": {address: m1, user: "1.10"}}}\n'
@@ -133,7 +133,7 @@ def test_quoted_yaml_traps_are_text(tmp_path: Path) -> None:
     assert (inventory.cluster, inventory.hosts[0].name, inventory.hosts[0].user) == ("no", "022", "1.10")
 
 
-def test_relative_laptop_paths_start_at_folder_of_inventory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_relative_local_paths_start_at_inventory_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/home/ops")
     file = tmp_path / "deep" / "prod.yml"
     file.parent.mkdir()
@@ -173,5 +173,5 @@ def test_unknown_host_is_refused(tmp_path: Path) -> None:
     ("batch", "workers", "size"),
     [(1, 9, 1), (4, 2, 4), ("25%", 8, 2), ("25%", 7, 1), ("25%", 3, 1), ("100%", 7, 7), ("1%", 99, 1)],
 )
-def test_batch_size(batch: int | str, workers: int, size: int) -> None:
+def test_batch_size_from_count_or_percentage(batch: int | str, workers: int, size: int) -> None:
     assert WorkerPolicy(batch=batch).batch_size(workers) == size

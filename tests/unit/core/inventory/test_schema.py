@@ -1,4 +1,4 @@
-"""The JSON Schema and the loader describe one format: what loads is valid, and the examples do both."""
+"""The JSON Schema agrees with the loader: every document that loads is valid, including the examples."""
 
 import copy
 from collections.abc import Iterator
@@ -23,19 +23,19 @@ EXAMPLES = sorted((Path(__file__).parents[4] / "inventories").glob("*.yml"))
 SCHEMA = Draft202012Validator(inventory_schema(DISTROS))
 
 
-def _plain(file: Path) -> Any:
+def _load_yaml(file: Path) -> Any:
     return yaml.safe_load(file.read_text())
 
 
-def _places(value: Any, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:
+def _value_paths(value: Any, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:
     """Yield the path of every value in a document, except the document itself."""
     pairs = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    for key, below in pairs:
+    for key, child in pairs:
         yield (*path, key)
-        yield from _places(below, (*path, key))
+        yield from _value_paths(child, (*path, key))
 
 
-def _with(document: Any, path: tuple[str | int, ...], value: Any) -> Any:
+def _with_value(document: Any, path: tuple[str | int, ...], value: Any) -> Any:
     changed = copy.deepcopy(document)
     parent = changed
     for part in path[:-1]:
@@ -63,43 +63,43 @@ def test_schema_is_valid_json_schema() -> None:
 @pytest.mark.parametrize("file", EXAMPLES, ids=lambda file: file.name)
 def test_example_loads_and_validates(file: Path) -> None:
     assert load_inventory(file).masters
-    assert [error.message for error in SCHEMA.iter_errors(_plain(file))] == []
+    assert [error.message for error in SCHEMA.iter_errors(_load_yaml(file))] == []
 
 
 def test_every_key_has_description() -> None:
     schema = inventory_schema(DISTROS)
     models = {"the document": schema, **schema["$defs"]}
-    silent = [
+    undocumented = [
         f"{name}.{key}"
         for name, model in models.items()
-        for key, place in model.get("properties", {}).items()
-        if not place.get("description") and not models[place["$ref"].removeprefix("#/$defs/")]["description"]
+        for key, definition in model.get("properties", {}).items()
+        if not definition.get("description") and not models[definition["$ref"].removeprefix("#/$defs/")]["description"]
     ]
-    assert silent == []
+    assert undocumented == []
 
 
 def test_examples_show_every_key() -> None:
     schema = inventory_schema(DISTROS)
     models = [schema, *schema["$defs"].values()]
     keys = {key for model in models for key in model.get("properties", {})}
-    folder = Path(__file__).parents[4] / "inventories"
-    text = (folder / "kublr.yml").read_text() + (folder / "systemd.yml").read_text()
+    directory = Path(__file__).parents[4] / "inventories"
+    text = (directory / "kublr.yml").read_text() + (directory / "systemd.yml").read_text()
     assert sorted(key for key in keys if f"{key}:" not in text) == []
 
 
-_WRONG = st.sampled_from([None, True, -1, 0, 1.5, [], {}, ["x"], {"x": 1}, "", " ", "a b", "/", "no\n", "-x"])
-_BASE = _plain(Path(__file__).parents[4] / "inventories" / "kublr.yml")
+_INVALID_VALUES = st.sampled_from([None, True, -1, 0, 1.5, [], {}, ["x"], {"x": 1}, "", " ", "a b", "/", "no\n", "-x"])
+_BASE = _load_yaml(Path(__file__).parents[4] / "inventories" / "kublr.yml")
 
 
-@given(st.sampled_from(sorted(_places(_BASE), key=str)), _WRONG)
-def test_loadable_document_is_valid(path: tuple[str | int, ...], wrong: object) -> None:
-    document = _with(_BASE, path, wrong)
+@given(st.sampled_from(sorted(_value_paths(_BASE), key=str)), _INVALID_VALUES)
+def test_loadable_document_is_valid(path: tuple[str | int, ...], invalid: object) -> None:
+    document = _with_value(_BASE, path, invalid)
     if _loads(document):
         assert [error.message for error in SCHEMA.iter_errors(document)] == []
 
 
 @pytest.mark.parametrize(
-    ("path", "wrong"),
+    ("path", "invalid"),
     [
         (("cluster",), "prod 1"),
         (("format",), 2),
@@ -112,14 +112,14 @@ def test_loadable_document_is_valid(path: tuple[str | int, ...], wrong: object) 
         (("masters", "settings", "paths", "state"), "/var/../lib"),
     ],
 )
-def test_refused_document_is_invalid(path: tuple[str | int, ...], wrong: object) -> None:
-    document = _with(_BASE, path, wrong)
+def test_refused_document_is_invalid(path: tuple[str | int, ...], invalid: object) -> None:
+    document = _with_value(_BASE, path, invalid)
     assert not _loads(document)
     assert not SCHEMA.is_valid(document)
 
 
 @pytest.mark.parametrize(
-    ("hook", "fits"),
+    ("hook", "is_valid"),
     [
         ({"hook": ["/opt/put", "-a", "2"], "on": "laptop"}, True),
         ({"hook": ["put"], "on": "masters", "undo": ["take"], "timeout_s": 5, "rerunnable": True}, True),
@@ -130,9 +130,9 @@ def test_refused_document_is_invalid(path: tuple[str | int, ...], wrong: object)
         ({"hook": ["put"], "on": "laptop", "timeout_s": 0}, False),
     ],
 )
-def test_volumes_hook(hook: dict[str, object], fits: bool) -> None:
-    document = _with(_BASE, ("policies", "volumes"), hook)
-    assert (_loads(document), SCHEMA.is_valid(document)) == (fits, fits)
+def test_loader_and_schema_agree_on_volumes_hook(hook: dict[str, object], is_valid: bool) -> None:
+    document = _with_value(_BASE, ("policies", "volumes"), hook)
+    assert (_loads(document), SCHEMA.is_valid(document)) == (is_valid, is_valid)
 
 
 @given(st.text())
@@ -146,11 +146,11 @@ def test_arbitrary_text_raises_usage_error(text: str) -> None:
     st.integers(0, 30),
     st.text(st.sampled_from(" :-{}[]&*!|>'\"#%@`,?\n\tax0<"), max_size=4),
 )
-def test_damaged_example_loads_or_raises_usage_error(start: int, length: int, instead: str) -> None:
+def test_damaged_example_loads_or_raises_usage_error(start: int, length: int, replacement: str) -> None:
     text = (Path(__file__).parents[4] / "inventories" / "kublr.yml").read_text()
-    spoiled = text[:start] + instead + text[start + length :]
+    damaged = text[:start] + replacement + text[start + length :]
     try:
-        inventory = parse_inventory(read_yaml(spoiled), "any.yml", DISTROS)
+        inventory = parse_inventory(read_yaml(damaged), "any.yml", DISTROS)
     except UsageError as error:
         assert "any.yml:" in error.message
     else:

@@ -1,4 +1,4 @@
-"""What people plainly mean loads and fits the schema, or the error shows the corrected line."""
+"""Unambiguous shorthand loads and matches the schema; otherwise the error shows the corrected line."""
 
 import codecs
 from pathlib import Path
@@ -27,7 +27,7 @@ def parsed(text: str) -> Inventory:
 
 
 @pytest.mark.parametrize(
-    ("short", "declared"),
+    ("short", "explicit"),
     [
         ("masters: {hosts: {m1: 10.0.0.1}}", MASTERS),
         ("masters: {hosts: [m1: 10.0.0.1]}", MASTERS),
@@ -37,8 +37,8 @@ def parsed(text: str) -> Inventory:
         ("masters: {hosts: [address: 10.0.0.1]}", BY_ADDRESS),
         ("masters: {hosts: 10.0.0.1}", BY_ADDRESS),
         *(
-            (f"{MASTERS}workers: {nothing}", MASTERS)
-            for nothing in ("", "[]", "{}", "{hosts: }", "{hosts: []}", "{hosts: {}, settings: {user: a}}")
+            (f"{MASTERS}workers: {empty}", MASTERS)
+            for empty in ("", "[]", "{}", "{hosts: }", "{hosts: []}", "{hosts: {}, settings: {user: a}}")
         ),
         (MASTERS + "defaults:\npolicies:\n", MASTERS),
         (MASTERS + "defaults: {known_hosts: a}", MASTERS + "defaults: {known_hosts: [a]}"),
@@ -48,8 +48,8 @@ def parsed(text: str) -> Inventory:
         (MASTERS + HOOK % "True", MASTERS + HOOK % "true"),
     ],
 )
-def test_short_form_loads_and_fits_the_schema(short: str, declared: str) -> None:
-    assert parsed(short) == parsed(declared)
+def test_short_form_loads_and_matches_the_schema(short: str, explicit: str) -> None:
+    assert parsed(short) == parsed(explicit)
     assert SCHEMA.is_valid(yaml.safe_load(HEAD + short))
 
 
@@ -67,7 +67,7 @@ def test_short_form_loads_and_fits_the_schema(short: str, declared: str) -> None
         ("masters:\n- name: a\n  address: a\n  port: x\n", "x.yml:7:9 masters.hosts.a.port:"),
     ],
 )
-def test_one_fault_at_its_line_with_the_correction(text: str, fault: str) -> None:
+def test_error_shows_its_line_and_the_correction(text: str, fault: str) -> None:
     with pytest.raises(UsageError) as caught:
         parsed(text)
     (line,) = caught.value.message.splitlines()
@@ -87,11 +87,11 @@ def test_missing_header_keys_are_named(tmp_path: Path) -> None:
         "  [ETCD] \n\n\tm1 \t ansible_host=10.0.0.1  \n",
         "etcd:\n hosts:\n  m1: {ansible_host: 10.0.0.1}\n",
     ],
-    ids=["ours", "ini", "yaml"],
+    ids=["native", "ini", "yaml"],
 )
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 @pytest.mark.parametrize(
-    ("mark", "encoding"),
+    ("bom", "encoding"),
     [
         (b"", "utf-8"),
         (codecs.BOM_UTF8, "utf-8"),
@@ -99,6 +99,8 @@ def test_missing_header_keys_are_named(tmp_path: Path) -> None:
         (codecs.BOM_UTF16_BE, "utf-16-be"),
     ],
 )
-def test_encodings_and_line_ends(text: str, line_end: str, mark: bytes, encoding: str, tmp_path: Path) -> None:
-    (tmp_path / "hosts").write_bytes(mark + f"{text}# Zürich\n".replace("\n", line_end).encode(encoding))
+def test_all_encodings_and_line_endings_load(
+    text: str, line_end: str, bom: bytes, encoding: str, tmp_path: Path
+) -> None:
+    (tmp_path / "hosts").write_bytes(bom + f"{text}# Zürich\n".replace("\n", line_end).encode(encoding))
     assert [(host.name, host.address) for host in load_inventory(tmp_path / "hosts").hosts] == [("m1", "10.0.0.1")]

@@ -1,4 +1,4 @@
-"""What differs between two states of an object."""
+"""Field differences between two versions of an object."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ JSON = st.recursive(
 )
 
 
-@given(one=JSON, other=JSON)
-def test_differences_are_mutual_and_ignore_null(one: Any, other: Any) -> None:
-    assert not list(diff_fields({"a": one}, {"a": one, "b": None}))
-    found = list(diff_fields({"a": one}, {"a": other}))
-    back = diff_fields({"a": other}, {"a": one})
-    assert found == [FieldChange(path=it.path, old=it.new, new=it.old) for it in back]
-    assert found or str(one).replace("None", "") == str(other).replace("None", "") or "None" in f"{one}{other}"
+@given(old=JSON, new=JSON)
+def test_differences_are_symmetric_and_ignore_null(old: Any, new: Any) -> None:
+    assert not list(diff_fields({"a": old}, {"a": old, "b": None}))
+    changes = list(diff_fields({"a": old}, {"a": new}))
+    reverse = diff_fields({"a": new}, {"a": old})
+    assert changes == [FieldChange(path=change.path, old=change.new, new=change.old) for change in reverse]
+    assert changes or str(old).replace("None", "") == str(new).replace("None", "") or "None" in f"{old}{new}"
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "path"),
+    ("old", "new", "path"),
     [
         (
             {"from": [{"namespaceSelector": {}}]},
@@ -39,11 +39,11 @@ def test_differences_are_mutual_and_ignore_null(one: Any, other: Any) -> None:
         ({"data": {"a": "1", "b": "2"}}, {"data": {"a": "1", "b": "3"}}, "data.b"),
     ],
 )
-def test_a_difference_has_a_path(one: dict[str, Any], other: dict[str, Any], path: str) -> None:
-    assert [it.path for it in diff_fields(one, other)] == [path]
+def test_difference_has_a_path(old: dict[str, Any], new: dict[str, Any], path: str) -> None:
+    assert [change.path for change in diff_fields(old, new)] == [path]
 
 
-def test_a_secret_shows_that_it_changed_and_not_how() -> None:
+def test_changed_secret_values_are_hidden_unless_requested() -> None:
     old, new = ({"kind": "Secret", "metadata": {"generation": n}, "data": {"password": n}} for n in (1, 2))
     (change,) = diff_for_display(old, new, show_secrets=False)
     assert (change.path, change.old, change.new) == ("data.password", HIDDEN_VALUE, HIDDEN_VALUE)

@@ -1,4 +1,4 @@
-"""Label selectors mean what they mean to kubectl."""
+"""Label selectors behave as they do in kubectl."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from orchestrator.errors import UsageError
 LABELS = {"app": "web", "example.com/tier": "front", "empty": ""}
 NAMES = st.sampled_from(["app", "tier", "example.com/tier"])
 VALUES = st.sampled_from(["web", "db", "front", ""])
-ANY = st.dictionaries(NAMES, VALUES)
+LABEL_SETS = st.dictionaries(NAMES, VALUES)
 
 
 @pytest.mark.parametrize(
@@ -34,24 +34,29 @@ ANY = st.dictionaries(NAMES, VALUES)
         ("missing notin (a)", True),
     ],
 )
-def test_a_selector_matches(text: str, matches: bool) -> None:
+def test_selector_matches_labels(text: str, matches: bool) -> None:
     assert parse_selector(text)(LABELS) is matches
 
 
 @pytest.mark.parametrize("text", ["app=web,", "=web", "app in web", "app=a b", "app>3", "a=b=c"])
-def test_others_are_refused(text: str) -> None:
+def test_invalid_selector_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match="invalid selector"):
         parse_selector(text)
 
 
-@given(labels=ANY, name=NAMES, values=st.lists(VALUES, min_size=1))
-def test_each_sign_has_an_opposite(labels: dict[str, str], name: str, values: list[str]) -> None:
-    many = f"({','.join(values)})"
-    for one, other in ((f"{name}={values[0]}", f"{name}!={values[0]}"), (f"{name} in {many}", f"{name} notin {many}")):
-        assert parse_selector(one)(labels) is not parse_selector(other)(labels)
-    assert parse_selector(f"{name} in {many}")(labels) is any(parse_selector(f"{name}={it}")(labels) for it in values)
+@given(labels=LABEL_SETS, name=NAMES, values=st.lists(VALUES, min_size=1))
+def test_negated_operator_gives_the_opposite_result(labels: dict[str, str], name: str, values: list[str]) -> None:
+    value_set = f"({','.join(values)})"
+    for positive, negative in (
+        (f"{name}={values[0]}", f"{name}!={values[0]}"),
+        (f"{name} in {value_set}", f"{name} notin {value_set}"),
+    ):
+        assert parse_selector(positive)(labels) is not parse_selector(negative)(labels)
+    assert parse_selector(f"{name} in {value_set}")(labels) is any(
+        parse_selector(f"{name}={value}")(labels) for value in values
+    )
 
 
-@given(labels=ANY, terms=st.lists(st.builds("{}={}".format, NAMES, VALUES), min_size=1))
+@given(labels=LABEL_SETS, terms=st.lists(st.builds("{}={}".format, NAMES, VALUES), min_size=1))
 def test_all_terms_must_match(labels: dict[str, str], terms: list[str]) -> None:
-    assert parse_selector(",".join(terms))(labels) is all(parse_selector(it)(labels) for it in terms)
+    assert parse_selector(",".join(terms))(labels) is all(parse_selector(term)(labels) for term in terms)

@@ -1,4 +1,4 @@
-"""What becomes of objects that are recovered into a live cluster."""
+"""Recovery of individual objects into a live cluster."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from orchestrator.errors import RefusedError, UnreachableError
 from orchestrator.kubernetes.registry import ObjectKey
 
 DEPLOYMENT = ObjectKey("deployments", "shop", "web")
-GONE = ApiResponse(404)
+NOT_FOUND = ApiResponse(404)
 WORD = st.text("abc", min_size=1, max_size=3)
 JSON = st.recursive(
     st.none() | st.integers() | WORD,
@@ -41,58 +41,58 @@ JSON = st.recursive(
 KINDS = st.sampled_from(["Deployment", "Service", "ConfigMap", "PersistentVolumeClaim", "Namespace", "Widget"])
 
 
-def made(kind: str, **parts: Any) -> dict[str, Any]:
+def manifest(kind: str, **parts: Any) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": "web", "namespace": "shop"}, **parts}
 
 
 def live(value: dict[str, Any], **metadata: Any) -> ApiResponse:
-    """The object as another cluster shows it, with what that has added."""
+    """Return the object as a live cluster serves it, with the fields that the cluster adds."""
     added = {"uid": "new", "resourceVersion": "9", "creationTimestamp": "2026-11-22T03:10:07Z", **metadata}
     return ApiResponse(200, {**value, "metadata": {**value["metadata"], **added}, "status": {"phase": "x"}})
 
 
 @given(kind=KINDS, spec=st.dictionaries(WORD, JSON, max_size=4), data=JSON)
-def test_an_object_that_was_recovered_is_the_same(kind: str, spec: dict[str, Any], data: Any) -> None:
-    value = made(kind, spec=spec, data=data)
-    item = decide_action(DEPLOYMENT, value, GONE, replace_existing=False)
+def test_recovered_object_compares_as_same(kind: str, spec: dict[str, Any], data: Any) -> None:
+    value = manifest(kind, spec=spec, data=data)
+    item = decide_action(DEPLOYMENT, value, NOT_FOUND, replace_existing=False)
     assert item.action is RecoveryAction.CREATE
     assert manifest_for_apply(item.value) == item.value
-    for replaces in (False, True):
+    for replace_existing in (False, True):
         assert (
-            decide_action(DEPLOYMENT, value, live(dict(item.value)), replace_existing=replaces).action
+            decide_action(DEPLOYMENT, value, live(dict(item.value)), replace_existing=replace_existing).action
             is RecoveryAction.SAME
         )
 
 
-def test_a_newer_object_is_replaced_only_with_a_word() -> None:
-    value, changed = made("Deployment", spec={"replicas": 2}), made("Deployment", spec={"replicas": 5})
+def test_changed_object_is_replaced_only_on_request() -> None:
+    value, changed = manifest("Deployment", spec={"replicas": 2}), manifest("Deployment", spec={"replicas": 5})
     fields = [{"manager": "kubelet", "time": "2026-11-23T00:00:00Z", "subresource": "status"}]
     fields += [{"manager": "kubectl-scale", "time": "2026-11-22T09:00:00Z", "subresource": "scale"}]
-    answer = live(changed, managedFields=fields, finalizers=["a/b"], ownerReferences=[{"uid": "o"}])
-    said = "spec.replicas; written at 2026-11-22T09:00:00Z by kubectl-scale"
-    assert decide_action(DEPLOYMENT, value, answer, replace_existing=False) == RecoveryItem(
-        DEPLOYMENT, RecoveryAction.DIFFERS, said
+    response = live(changed, managedFields=fields, finalizers=["a/b"], ownerReferences=[{"uid": "o"}])
+    reason = "spec.replicas; written at 2026-11-22T09:00:00Z by kubectl-scale"
+    assert decide_action(DEPLOYMENT, value, response, replace_existing=False) == RecoveryItem(
+        DEPLOYMENT, RecoveryAction.DIFFERS, reason
     )
 
-    item = decide_action(DEPLOYMENT, value, answer, replace_existing=True)
-    assert (item.action, item.reason, item.value["spec"]) == (RecoveryAction.REPLACE, said, {"replicas": 2})
+    item = decide_action(DEPLOYMENT, value, response, replace_existing=True)
+    assert (item.action, item.reason, item.value["spec"]) == (RecoveryAction.REPLACE, reason, {"replicas": 2})
     kept = {"uid": "new", "resourceVersion": "9", "finalizers": ["a/b"], "ownerReferences": [{"uid": "o"}]}
-    assert item.value["metadata"] == {"name": "web", "namespace": "shop", **kept}, "the API server refuses a newer one"
+    assert item.value["metadata"] == {"name": "web", "namespace": "shop", **kept}, "a concurrent write must conflict"
 
 
-def test_an_object_that_is_being_deleted_is_in_the_way() -> None:
-    value = made("ConfigMap")
-    found = decide_action(
+def test_terminating_or_forbidden_object_is_a_conflict() -> None:
+    value = manifest("ConfigMap")
+    item = decide_action(
         DEPLOYMENT, value, live(value, deletionTimestamp="2026-11-22T03:10:07Z"), replace_existing=True
     )
-    assert (found.action, found.reason) == (RecoveryAction.CONFLICT, "it is being deleted")
+    assert (item.action, item.reason) == (RecoveryAction.CONFLICT, "it is being deleted")
     assert decide_action(DEPLOYMENT, value, ApiResponse(403, {"message": "no"}), replace_existing=True).reason == "no"
 
 
-def test_what_kubectl_noted_comes_back_with_the_object() -> None:
-    value = made("ConfigMap")
+def test_last_applied_annotation_is_recovered() -> None:
+    value = manifest("ConfigMap")
     value["metadata"]["annotations"] = {LAST_APPLIED_ANNOTATION: "{}"}
-    created = decide_action(DEPLOYMENT, value, GONE, replace_existing=False).value
+    created = decide_action(DEPLOYMENT, value, NOT_FOUND, replace_existing=False).value
     assert created["metadata"]["annotations"] == {LAST_APPLIED_ANNOTATION: "{}"}
 
 
@@ -110,12 +110,12 @@ LAST = "validatingwebhookconfigurations"
 
 
 @given(st.permutations(RESOURCES))
-def test_what_others_need_comes_first(resources: list[str]) -> None:
+def test_dependencies_are_written_first(resources: list[str]) -> None:
     items = sort_for_writing(RecoveryItem(ObjectKey(name, "", "a"), RecoveryAction.CREATE) for name in resources)
-    assert [it.key.resource for it in items] == [*RESOURCES]
+    assert [item.key.resource for item in items] == [*RESOURCES]
 
 
-def test_parents_are_namespaces_and_definitions() -> None:
+def test_prerequisites_are_namespaces_and_crds() -> None:
     keys = [DEPLOYMENT, ObjectKey("widgets.example.com", "", "a")]
     assert prerequisite_keys(keys) == {ObjectKey("namespaces", "", "shop"), ObjectKey(CRDS, "", "widgets.example.com")}
 
@@ -126,7 +126,7 @@ CLAIM = RecoveryItem(
     ObjectKey(VOLUME_CLAIMS, "shop", "data"),
     RecoveryAction.CREATE,
     "",
-    made("PersistentVolumeClaim", spec={"volumeName": "pv-1"}),
+    manifest("PersistentVolumeClaim", spec={"volumeName": "pv-1"}),
 )
 
 
@@ -139,11 +139,11 @@ def volume(claim: dict[str, Any] | None, policy: str = "Retain") -> dict[str, An
     }
 
 
-MINE = {"namespace": "shop", "name": "data", "uid": "old"}
+OLD_CLAIM_REF = {"namespace": "shop", "name": "data", "uid": "old"}
 
 
-def test_a_volume_that_waits_for_its_old_claim_gets_the_new_one() -> None:
-    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(MINE)), None, allow_empty=False)
+def test_released_volume_is_rebound_to_the_recovered_claim() -> None:
+    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
     assert (first.action, first.key.name, claim) == (RecoveryAction.RECONNECT, "pv-1", CLAIM)
     request = write_request(first)
     assert (request.method, request.media) == ("PATCH", MERGE_PATCH)
@@ -151,67 +151,69 @@ def test_a_volume_that_waits_for_its_old_claim_gets_the_new_one() -> None:
     assert request.body["metadata"] == {"resourceVersion": "7"}, "only if nobody has changed it since"
 
 
-def test_a_volume_that_is_wanted_itself_is_still_reconnected() -> None:
-    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(MINE)), None, allow_empty=False)
+def test_volume_that_is_also_selected_is_still_reconnected() -> None:
+    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
     assert sort_for_writing((first, claim, RecoveryItem(first.key, RecoveryAction.SAME))) == (first, claim)
 
 
 @pytest.mark.parametrize("status", [403, 429, 500])
-def test_a_volume_that_cannot_be_asked_for_is_not_gone(status: int) -> None:
-    (claim,) = plan_volume_binding(CLAIM, ApiResponse(status), volume(MINE), allow_empty=True)
+def test_unreadable_volume_is_a_conflict(status: int) -> None:
+    (claim,) = plan_volume_binding(CLAIM, ApiResponse(status), volume(OLD_CLAIM_REF), allow_empty=True)
     assert claim.action is RecoveryAction.CONFLICT
 
 
-def test_a_volume_of_somebody_else_stays_there() -> None:
-    (claim,) = plan_volume_binding(CLAIM, ApiResponse(200, volume({**MINE, "name": "other"})), None, allow_empty=True)
+def test_volume_of_another_claim_is_not_rebound() -> None:
+    (claim,) = plan_volume_binding(
+        CLAIM, ApiResponse(200, volume({**OLD_CLAIM_REF, "name": "other"})), None, allow_empty=True
+    )
     assert (claim.value, claim.reason, claim.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
 
 
-def test_a_volume_that_is_gone_comes_back_if_its_disk_was_to_be_kept() -> None:
-    first, _ = plan_volume_binding(CLAIM, GONE, volume(MINE), allow_empty=False)
+def test_deleted_volume_with_retain_policy_is_recreated() -> None:
+    first, _ = plan_volume_binding(CLAIM, NOT_FOUND, volume(OLD_CLAIM_REF), allow_empty=False)
     assert (first.action, first.value["spec"]["claimRef"]) == (
         RecoveryAction.CREATE,
         {"namespace": "shop", "name": "data"},
     )
 
 
-@pytest.mark.parametrize("stored", [None, volume(MINE, "Delete")])
-def test_a_claim_gets_an_empty_volume_only_with_a_word(stored: dict[str, Any] | None) -> None:
-    (claim,) = plan_volume_binding(CLAIM, GONE, stored, allow_empty=False)
+@pytest.mark.parametrize("stored", [None, volume(OLD_CLAIM_REF, "Delete")])
+def test_claim_gets_an_empty_volume_only_on_request(stored: dict[str, Any] | None) -> None:
+    (claim,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=False)
     assert claim.value["spec"] == {"volumeName": "pv-1"}
-    (claim,) = plan_volume_binding(CLAIM, GONE, stored, allow_empty=True)
+    (claim,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=True)
     assert claim.value["spec"] == {}
 
 
-# --- owners, addresses, the cluster -------------------------------------------------------------------------------
+# --- owners, service addresses and cluster identity ---------------------------------------------------------
 
 
 def owned(*uids: str) -> dict[str, Any]:
-    value = made("Secret")
-    value["metadata"]["ownerReferences"] = [{"kind": "Sealed", "name": it, "uid": it} for it in uids]
+    value = manifest("Secret")
+    value["metadata"]["ownerReferences"] = [{"kind": "Sealed", "name": uid, "uid": uid} for uid in uids]
     return value
 
 
 def uids_of(item: RecoveryItem) -> list[str]:
-    return [it["uid"] for it in item.value["metadata"].get("ownerReferences", ())]
+    return [reference["uid"] for reference in item.value["metadata"].get("ownerReferences", ())]
 
 
-def test_no_reference_is_written_with_a_uid_that_the_cluster_lacks() -> None:
-    value = owned("lives", "recreated", "coming", "gone")
-    alive = {("shop", "lives"): "lives", ("shop", "recreated"): "other"}
+def test_owner_references_use_only_live_uids() -> None:
+    value = owned("existing", "recreated", "pending", "gone")
+    alive = {("shop", "existing"): "existing", ("shop", "recreated"): "other"}
     item = with_owner_references(
-        decide_action(DEPLOYMENT, value, GONE, replace_existing=False), value, GONE, alive, {"coming"}
+        decide_action(DEPLOYMENT, value, NOT_FOUND, replace_existing=False), value, NOT_FOUND, alive, {"pending"}
     )
     assert (uids_of(item), item.reason) == (
-        ["lives", "other"],
-        "without its owner Sealed gone, which is gone or may not be read",
+        ["existing", "other"],
+        "without its owner Sealed gone, which is gone or cannot be read",
     )
-    assert uids_of(attach_created_owners(item, {"coming": "new"})) == ["lives", "other", "new"]
+    assert uids_of(attach_created_owners(item, {"pending": "new"})) == ["existing", "other", "new"]
 
 
-def test_an_orphan_of_an_interrupted_recovery_gets_its_owner() -> None:
-    answer, alive = live(made("Secret")), {("shop", "a"): "new-a"}
-    item = with_owner_references(RecoveryItem(DEPLOYMENT, RecoveryAction.SAME), owned("a"), answer, alive, ())
+def test_orphan_of_interrupted_recovery_gets_its_owner() -> None:
+    response, alive = live(manifest("Secret")), {("shop", "a"): "new-a"}
+    item = with_owner_references(RecoveryItem(DEPLOYMENT, RecoveryAction.SAME), owned("a"), response, alive, ())
     assert (item.action, uids_of(item), write_request(item).method) == (RecoveryAction.RECONNECT, ["new-a"], "PATCH")
     adopted = live(owned("somebody"))
     assert (
@@ -220,9 +222,9 @@ def test_an_orphan_of_an_interrupted_recovery_gets_its_owner() -> None:
     )
 
 
-@pytest.mark.parametrize("fate", [RecoveryAction.SAME, RecoveryAction.DIFFERS])
-def test_a_live_reference_to_a_recovered_owner_gets_the_new_uid(fate: RecoveryAction) -> None:
-    item = with_owner_references(RecoveryItem(DEPLOYMENT, fate), owned("a"), live(owned("a", "other")), {}, {"a"})
+@pytest.mark.parametrize("action", [RecoveryAction.SAME, RecoveryAction.DIFFERS])
+def test_live_reference_to_recovered_owner_gets_the_new_uid(action: RecoveryAction) -> None:
+    item = with_owner_references(RecoveryItem(DEPLOYMENT, action), owned("a"), live(owned("a", "other")), {}, {"a"})
     assert (item.action, uids_of(item), uids_of(attach_created_owners(item, {"a": "new"}))) == (
         RecoveryAction.RECONNECT,
         ["other"],
@@ -230,12 +232,12 @@ def test_a_live_reference_to_a_recovered_owner_gets_the_new_uid(fate: RecoveryAc
     )
 
 
-def test_a_replaced_stand_in_gets_the_owner() -> None:
-    answer = live(made("Secret", data={"a": "b"}))
+def test_replaced_object_gets_its_owner() -> None:
+    response = live(manifest("Secret", data={"a": "b"}))
     item = with_owner_references(
-        decide_action(DEPLOYMENT, owned("a"), answer, replace_existing=True),
+        decide_action(DEPLOYMENT, owned("a"), response, replace_existing=True),
         owned("a"),
-        answer,
+        response,
         {("shop", "a"): "a"},
         (),
     )
@@ -245,22 +247,22 @@ def test_a_replaced_stand_in_gets_the_owner() -> None:
 def test_dependents_come_before_their_owners_even_in_a_cycle() -> None:
     chain = {"a": (), "b": ({"uid": "a"},), "c": ({"uid": "b"},), "x": ({"uid": "x"},)}
     items = (
-        RecoveryItem(ObjectKey("w.io", "", uid), RecoveryAction.CREATE, snapshot_uid=uid, pending_owners=it)
-        for uid, it in chain.items()
+        RecoveryItem(ObjectKey("w.io", "", uid), RecoveryAction.CREATE, snapshot_uid=uid, pending_owners=owners)
+        for uid, owners in chain.items()
     )
-    assert [it.snapshot_uid for it in sort_for_writing(order_dependents_first(items))] == ["c", "b", "x", "a"]
+    assert [item.snapshot_uid for item in sort_for_writing(order_dependents_first(items))] == ["c", "b", "x", "a"]
 
 
-def test_a_service_loses_only_what_is_taken() -> None:
+def test_service_loses_only_addresses_and_ports_in_use() -> None:
     key = ObjectKey("services", "shop", "web")
     spec = {
         "clusterIP": "10.96.0.10",
         "clusterIPs": ["10.96.0.10"],
         "ports": [{"nodePort": 30080}, {"nodePort": 30081}],
     }
-    value, thief = made("Service", spec=spec), made("Service", spec={"ports": [{"nodePort": 30081}]})
+    value, rival = manifest("Service", spec=spec), manifest("Service", spec={"ports": [{"nodePort": 30081}]})
     item = with_old_addresses(
-        decide_action(key, value, GONE, replace_existing=False), value, GONE, services_by_address([thief])
+        decide_action(key, value, NOT_FOUND, replace_existing=False), value, NOT_FOUND, services_by_address([rival])
     )
     assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
     assert item.reason == "node port 30081 is taken by shop/web: it gets a new one"
@@ -272,14 +274,14 @@ def test_a_service_loses_only_what_is_taken() -> None:
     assert without_rejected_address(other, refused) is None
 
 
-def test_a_cluster_is_the_same_another_or_not_checked() -> None:
-    answer = ApiResponse(200, {"metadata": {"uid": "a"}})
-    assert check_same_cluster("a", answer, ()) == ""
-    assert check_same_cluster("b", answer, ("other-cluster",)).startswith("another cluster")
+def test_cluster_identity_is_compared_if_known() -> None:
+    response = ApiResponse(200, {"metadata": {"uid": "a"}})
+    assert check_same_cluster("a", response, ()) == ""
+    assert check_same_cluster("b", response, ("other-cluster",)).startswith("another cluster")
     assert check_same_cluster("a", ApiResponse(403), ()).startswith("not checked")
-    assert check_same_cluster("", answer, ()).startswith("not checked")
+    assert check_same_cluster("", response, ()).startswith("not checked")
     with pytest.raises(RefusedError, match="--override other-cluster"):
-        check_same_cluster("b", answer, ())
+        check_same_cluster("b", response, ())
     with pytest.raises(UnreachableError):
         check_same_cluster("a", ApiResponse(503), ())
 
@@ -288,17 +290,17 @@ def test_a_cluster_is_the_same_another_or_not_checked() -> None:
 
 
 def test_writes_go_to_the_objects_own_path() -> None:
-    value = {**made("Role"), "apiVersion": "rbac.authorization.k8s.io/v1"}
+    value = {**manifest("Role"), "apiVersion": "rbac.authorization.k8s.io/v1"}
     item = RecoveryItem(ObjectKey("roles", "shop", "shop:reader"), RecoveryAction.CREATE, "", value)
-    folder = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles"
+    collection = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles"
     options = "?fieldManager=orchestrator&fieldValidation=Strict"
-    assert (write_request(item).method, write_request(item).path) == ("POST", folder + options)
+    assert (write_request(item).method, write_request(item).path) == ("POST", collection + options)
     replaced = write_request(RecoveryItem(item.key, RecoveryAction.REPLACE, "", value))
-    assert (replaced.method, replaced.path) == ("PUT", f"{folder}/shop%3Areader{options}")
+    assert (replaced.method, replaced.path) == ("PUT", f"{collection}/shop%3Areader{options}")
 
 
-def test_a_rehearsal_is_in_a_namespace_that_exists() -> None:
-    item = RecoveryItem(ObjectKey("configmaps", "shop", "web"), RecoveryAction.CREATE, "", made("ConfigMap"))
+def test_dry_run_uses_an_existing_namespace() -> None:
+    item = RecoveryItem(ObjectKey("configmaps", "shop", "web"), RecoveryAction.CREATE, "", manifest("ConfigMap"))
     request = write_request(item, dry_run_namespace="default")
     assert request.path.startswith("/api/v1/namespaces/default/configmaps?")
     assert request.path.endswith("&dryRun=All")
@@ -306,15 +308,15 @@ def test_a_rehearsal_is_in_a_namespace_that_exists() -> None:
     assert write_request(item, dry_run_namespace="").path.startswith("/api/v1/namespaces/shop/configmaps?")
 
 
-def test_the_default_account_is_merged_with_the_one_that_a_controller_makes() -> None:
+def test_default_service_account_uses_server_side_apply() -> None:
     account = RecoveryItem(
-        ObjectKey("serviceaccounts", "shop", "default"), RecoveryAction.CREATE, "", made("ServiceAccount")
+        ObjectKey("serviceaccounts", "shop", "default"), RecoveryAction.CREATE, "", manifest("ServiceAccount")
     )
     assert (write_request(account).method, write_request(account).media) == ("PATCH", APPLY_PATCH)
 
 
 @pytest.mark.parametrize(
-    ("status", "body", "early"),
+    ("status", "body", "retryable"),
     [
         (404, {}, True),
         (403, {"message": 'error looking up service account shop/web: serviceaccount "web" not found'}, True),
@@ -325,30 +327,30 @@ def test_the_default_account_is_merged_with_the_one_that_a_controller_makes() ->
         (422, {"message": "spec.selector: not found"}, False),
     ],
 )
-def test_what_comes_too_early_is_tried_again(status: int, body: dict[str, Any], early: bool) -> None:
+def test_object_whose_dependency_is_not_ready_is_retried(status: int, body: dict[str, Any], retryable: bool) -> None:
     item = RecoveryItem(DEPLOYMENT, RecoveryAction.CREATE)
-    assert is_retryable(item, ApiResponse(status, body)) is early
+    assert is_retryable(item, ApiResponse(status, body)) is retryable
 
 
-def test_an_object_that_was_written_since_the_plan_is_not_tried_again() -> None:
+def test_object_changed_since_the_plan_is_not_retried() -> None:
     assert not is_retryable(RecoveryItem(DEPLOYMENT, RecoveryAction.REPLACE), ApiResponse(409, {"reason": "Conflict"}))
 
 
 @given(JSON)
-def test_any_answer_is_data(body: Any) -> None:
-    found = decide_action(
+def test_arbitrary_response_body_does_not_raise(body: Any) -> None:
+    item = decide_action(
         DEPLOYMENT,
-        made("Pod"),
+        manifest("Pod"),
         ApiResponse(200, {"metadata": body, "spec": body, "kind": "Pod"}),
         replace_existing=True,
     )
-    assert found.action in (RecoveryAction.CONFLICT, RecoveryAction.SAME, RecoveryAction.REPLACE)
+    assert item.action in (RecoveryAction.CONFLICT, RecoveryAction.SAME, RecoveryAction.REPLACE)
 
 
-def test_a_refused_secret_shows_no_value() -> None:
-    answer = ApiResponse(422, {"message": 'Secret "a" is invalid: data[b]: Invalid value: "hunter2": no'})
+def test_rejection_of_a_secret_hides_its_value() -> None:
+    response = ApiResponse(422, {"message": 'Secret "a" is invalid: data[b]: Invalid value: "hunter2": no'})
     item = RecoveryItem(
-        ObjectKey("secrets", "shop", "a"), RecoveryAction.CREATE, "", made("Secret", data={"b": "hunter2"})
+        ObjectKey("secrets", "shop", "a"), RecoveryAction.CREATE, "", manifest("Secret", data={"b": "hunter2"})
     )
-    assert rejection_message(item, answer) == 'Secret "a" is invalid: data[b]'
-    assert "hunter2" not in repr((item, write_request(item), answer))
+    assert rejection_message(item, response) == 'Secret "a" is invalid: data[b]'
+    assert "hunter2" not in repr((item, write_request(item), response))

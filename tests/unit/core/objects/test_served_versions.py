@@ -1,4 +1,4 @@
-"""Objects that are stored in a version that nobody serves."""
+"""Objects that are stored in an API version that the cluster does not serve."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ def group(*versions: str) -> ApiResponse:
     return ApiResponse(200, {"versions": served, "preferredVersion": served[0]})
 
 
-def test_an_object_changes_its_version_only_if_it_must() -> None:
+def test_version_changes_only_if_it_is_not_served() -> None:
     assert to_served_version(CLAIM, group("v1", "v1beta2")) == CLAIM
     assert to_served_version(CLAIM, group("v1"))["apiVersion"] == "resource.k8s.io/v1"
     assert to_served_version(CLAIM, ApiResponse(404)) == CLAIM
     assert to_served_version({"apiVersion": "v1"}, None) == {"apiVersion": "v1"}
 
 
-def test_a_definition_says_for_each_version_what_it_said_for_all() -> None:
-    """The form in which Kubernetes 1.20 to 1.37 store it."""
+def test_crd_conversion_moves_shared_fields_into_each_version() -> None:
+    """Kubernetes 1.20 to 1.37 store CRDs in this v1beta1 form."""
     schema, column = {"openAPIV3Schema": {"type": "object"}}, {"name": "Size", "type": "string"}
     stored = {
         "apiVersion": "apiextensions.k8s.io/v1beta1",

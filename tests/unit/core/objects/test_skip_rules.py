@@ -7,7 +7,7 @@ from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.kubernetes.registry import ObjectKey
 
 
-def made(kind, version="v1", name="web", owner=None, **parts):
+def manifest(kind, version="v1", name="web", owner=None, **parts):
     metadata = {"name": name, "namespace": "shop", "uid": f"{kind}-uid"}
     if owner:
         reference = {"apiVersion": owner[0], "kind": owner[1], "uid": f"{owner[1]}-uid", "controller": True}
@@ -15,9 +15,11 @@ def made(kind, version="v1", name="web", owner=None, **parts):
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **parts}
 
 
-def fate(resource, value, *others, live=None):
+def skip_action(resource, value, *others, live=None):
     key = ObjectKey(resource, "shop", value["metadata"]["name"])
-    return objects_to_skip({key: value} | {ObjectKey(name, "shop", "web"): it for name, it in others}, live).get(key)
+    return objects_to_skip({key: value} | {ObjectKey(name, "shop", "web"): other for name, other in others}, live).get(
+        key
+    )
 
 
 @pytest.mark.parametrize(
@@ -35,42 +37,44 @@ def fate(resource, value, *others, live=None):
     ],
 )
 def test_only_a_known_controller_recreates(resource, owner, is_recreated):
-    assert (fate(resource, made("Thing", owner=owner)) is RecoveryAction.RECREATED_BY_CONTROLLER) is is_recreated
-
-
-def test_a_controller_that_is_gone_recreates_nothing():
-    pod = made("Pod", owner=("apps/v1", "ReplicaSet"))
-    assert fate("pods", pod, live=()) is None
-    assert fate("pods", pod, live={("shop", "ReplicaSet-uid")}) is RecoveryAction.RECREATED_BY_CONTROLLER
     assert (
-        fate("pods", pod, ("replicasets", made("ReplicaSet", "apps/v1")), live=())
+        skip_action(resource, manifest("Thing", owner=owner)) is RecoveryAction.RECREATED_BY_CONTROLLER
+    ) is is_recreated
+
+
+def test_deleted_controller_recreates_nothing():
+    pod = manifest("Pod", owner=("apps/v1", "ReplicaSet"))
+    assert skip_action("pods", pod, live=()) is None
+    assert skip_action("pods", pod, live={("shop", "ReplicaSet-uid")}) is RecoveryAction.RECREATED_BY_CONTROLLER
+    assert (
+        skip_action("pods", pod, ("replicasets", manifest("ReplicaSet", "apps/v1")), live=())
         is RecoveryAction.RECREATED_BY_CONTROLLER
     )
 
 
-def test_a_paused_deployment_recreates_nothing():
-    paused = ("deployments", made("Deployment", "apps/v1", spec={"paused": True}))
-    assert fate("replicasets", made("ReplicaSet", owner=("apps/v1", "Deployment")), paused) is None
+def test_paused_deployment_recreates_nothing():
+    paused = ("deployments", manifest("Deployment", "apps/v1", spec={"paused": True}))
+    assert skip_action("replicasets", manifest("ReplicaSet", owner=("apps/v1", "Deployment")), paused) is None
 
 
 def test_only_a_generated_token_is_recreated():
-    secret = made("Secret", type="kubernetes.io/service-account-token")
+    secret = manifest("Secret", type="kubernetes.io/service-account-token")
     secret["metadata"]["annotations"] = {"kubernetes.io/service-account.name": "web"}
-    assert fate("secrets", secret) is None
+    assert skip_action("secrets", secret) is None
     secret["metadata"]["name"] = "web-token-x7k2p"
-    assert fate("secrets", secret) is RecoveryAction.RECREATED_BY_CONTROLLER
+    assert skip_action("secrets", secret) is RecoveryAction.RECREATED_BY_CONTROLLER
 
 
-def test_the_default_account_comes_back_with_what_it_was_given():
-    account = made("ServiceAccount", name="default", secrets=[{"name": "default-token-x7k2p"}])
-    assert fate("serviceaccounts", account) is RecoveryAction.RECREATED_BY_CONTROLLER
-    assert fate("serviceaccounts", account | {"imagePullSecrets": [{"name": "registry"}]}) is None
+def test_default_service_account_is_recovered_only_if_customized():
+    account = manifest("ServiceAccount", name="default", secrets=[{"name": "default-token-x7k2p"}])
+    assert skip_action("serviceaccounts", account) is RecoveryAction.RECREATED_BY_CONTROLLER
+    assert skip_action("serviceaccounts", account | {"imagePullSecrets": [{"name": "registry"}]}) is None
 
 
 def test_endpoints_are_recreated_only_for_a_service_with_a_selector():
-    selecting = ("services", made("Service", spec={"selector": {"app": "web"}}))
-    assert fate("endpoints", made("Endpoints"), selecting) is RecoveryAction.RECREATED_BY_CONTROLLER
-    assert fate("endpoints", made("Endpoints"), ("services", made("Service", spec={}))) is None
+    selecting = ("services", manifest("Service", spec={"selector": {"app": "web"}}))
+    assert skip_action("endpoints", manifest("Endpoints"), selecting) is RecoveryAction.RECREATED_BY_CONTROLLER
+    assert skip_action("endpoints", manifest("Endpoints"), ("services", manifest("Service", spec={}))) is None
 
 
 def condition(name, status):
@@ -78,7 +82,7 @@ def condition(name, status):
 
 
 @pytest.mark.parametrize(
-    ("version", "kind", "status", "has_ended"),
+    ("version", "kind", "status", "is_finished"),
     [
         ("batch/v1", "Job", condition("Complete", "True"), True),
         ("batch/v1", "Job", {"active": 1}, False),
@@ -99,10 +103,10 @@ def condition(name, status):
         ("example.com/v1", "Pod", {"phase": {"a": 1}, "conditions": "none"}, False),
     ],
 )
-def test_finished_work_is_skipped(version, kind, status, has_ended):
-    assert (fate("things", made(kind, version, status=status)) is RecoveryAction.FINISHED) is has_ended
+def test_finished_work_is_skipped(version, kind, status, is_finished):
+    assert (skip_action("things", manifest(kind, version, status=status)) is RecoveryAction.FINISHED) is is_finished
 
 
 @pytest.mark.parametrize("resource", ["restores.velero.io", "backups.velero.io", "nodes", "volumeattachments"])
-def test_what_velero_never_restores_is_skipped(resource):
-    assert fate(resource, made("Thing")) is RecoveryAction.EXCLUDED
+def test_resources_that_velero_never_restores_are_skipped(resource):
+    assert skip_action(resource, manifest("Thing")) is RecoveryAction.EXCLUDED

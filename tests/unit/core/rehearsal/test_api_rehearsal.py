@@ -1,4 +1,4 @@
-"""What counts as read by an API server, and what does not."""
+"""Judging whether an API server can read the objects of a snapshot."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from orchestrator.kubernetes.contents import Contents, ContentsReader, ObjectCou
 
 
 def contents(**objects: int) -> Contents:
-    counts = tuple(ObjectCount(resource=name, namespace="shop", objects=it) for name, it in objects.items())
+    counts = tuple(ObjectCount(resource=name, namespace="shop", objects=count) for name, count in objects.items())
     return ContentsReader().result().model_copy(update={"objects": counts})
 
 
-def test_each_version_of_each_group_is_asked_for_what_can_be_listed() -> None:
+def test_listable_resources_are_discovered_for_every_group_version() -> None:
     versions = [{"groupVersion": "cilium.io/v2"}, {"groupVersion": "cilium.io/v2alpha1"}]
     groups = ApiResponse(200, {"groups": [{"name": "cilium.io", "versions": versions}]})
     assert list(group_versions(groups)) == ["/api/v1", "/apis/cilium.io/v2", "/apis/cilium.io/v2alpha1"]
@@ -34,45 +34,45 @@ def test_each_version_of_each_group_is_asked_for_what_can_be_listed() -> None:
         {"name": "deployments/scale", "verbs": ["get", "list"]},
         {"name": "bindings", "verbs": ["create"]},
     ]
-    found = listable_resources("/apis/apps/v1", ApiResponse(200, {"resources": resources}))
-    assert list(found) == [("apps/deployments", "/apis/apps/v1/deployments")]
+    listable = listable_resources("/apis/apps/v1", ApiResponse(200, {"resources": resources}))
+    assert list(listable) == [("apps/deployments", "/apis/apps/v1/deployments")]
 
 
-def test_everything_that_the_snapshot_has_must_be_listed() -> None:
-    listed = (
+def test_every_object_in_the_snapshot_must_be_listed() -> None:
+    listings = (
         ResourceListing("/pods", 3),
         ResourceListing("/configmaps", 9),  # the API server has written one more
         ResourceListing("/events", 0),  # they expire
         ResourceListing("/secrets", 0, "unable to transform key"),
         ResourceListing("example.com/widgets", 0, "conversion webhook for example.com/v1, Kind=Widget failed"),
     )
-    found = judge_listings(
-        contents(pods=4, configmaps=8, events=5, secrets=2, jobs=1, masterleases=3), listed, "v1.34.3", 4.04
+    result = judge_listings(
+        contents(pods=4, configmaps=8, events=5, secrets=2, jobs=1, masterleases=3), listings, "v1.34.3", 4.04
     )
-    assert found.faults == (
+    assert result.faults == (
         "secrets: unable to transform key",
         "pods: 3 of 4 objects are listed",
         "batch/jobs: no API serves it, and the file has 1 object",
     )
-    assert found.unread == ("example.com/widgets",)
-    assert (found.resources, found.objects, found.ready_s) == (5, 12, 4.0)
+    assert result.unread == ("example.com/widgets",)
+    assert (result.resources, result.objects, result.ready_s) == (5, 12, 4.0)
 
 
 STARTED = "10.5 14.5 Kubernetes v1.34.3\n"
 
 
-def test_what_a_host_has_listed_is_judged_in_the_same_way() -> None:
-    said = STARTED + '/pods 200 4 \n/secrets 500 0 {"message":"no key"}\nbatch/jobs 404 0 not found\n'
-    found = read_listings(contents(pods=4, secrets=2, jobs=1), said)
-    assert found.faults == ("secrets: no key", "batch/jobs: no API serves it, and the file has 1 object")
-    assert (found.version, found.ready_s, found.objects) == ("v1.34.3", 4.0, 4)
+def test_listings_from_a_host_are_judged_by_the_same_rules() -> None:
+    output = STARTED + '/pods 200 4 \n/secrets 500 0 {"message":"no key"}\nbatch/jobs 404 0 not found\n'
+    result = read_listings(contents(pods=4, secrets=2, jobs=1), output)
+    assert result.faults == ("secrets: no key", "batch/jobs: no API serves it, and the file has 1 object")
+    assert (result.version, result.ready_s, result.objects) == ("v1.34.3", 4.0, 4)
 
 
-def test_only_names_of_resources_reach_a_host() -> None:
+def test_only_valid_resource_names_are_sent_to_a_host() -> None:
     assert resources_to_list(contents(**{"pods": 1, "*.a b": 1, "masterleases": 1})) == ("/namespaces", "/pods")
 
 
 @given(st.sampled_from(["", STARTED, f"{STARTED}/pods ", f"{STARTED}/pods 500 "]), st.text())
-def test_hostile_list_raises_no_foreign_error(beginning: str, words: str) -> None:
+def test_malformed_listing_raises_only_response_error(prefix: str, text: str) -> None:
     with contextlib.suppress(ResponseError):
-        read_listings(contents(pods=1), beginning + words)
+        read_listings(contents(pods=1), prefix + text)

@@ -1,4 +1,4 @@
-"""What could not be checked is reported, and what a restore would fail on is found before it."""
+"""Checks that cannot run are reported, and conditions that would fail a restore are detected in advance."""
 
 import math
 from dataclasses import replace
@@ -19,14 +19,17 @@ SNAPSHOT = snapshot_facts().model_copy(update={"kube_system_uid": "uid"})
 
 
 def cluster(**changes):
-    views = masters(quorum=True)
-    views = {name: altered(view, live=replace(view.member.live, kube_system_uid="uid")) for name, view in views.items()}
-    return {name: altered(view, **changes) for name, view in views.items()}
+    facts = masters(quorum=True)
+    facts = {
+        name: altered(host_facts, live=replace(host_facts.member.live, kube_system_uid="uid"))
+        for name, host_facts in facts.items()
+    }
+    return {name: altered(host_facts, **changes) for name, host_facts in facts.items()}
 
 
-def findings(views, name, method=RestoreMethod("aided"), **snapshot):  # noqa: B008
-    every = check_all(inventory(), SNAPSHOT.model_copy(update=snapshot), views, frozenset(), method)
-    return [finding for finding in every if finding.name == name]
+def findings(facts, name, method=RestoreMethod("aided"), **snapshot):  # noqa: B008
+    results = check_all(inventory(), SNAPSHOT.model_copy(update=snapshot), facts, frozenset(), method)
+    return [finding for finding in results if finding.name == name]
 
 
 def encrypting(*resources, **keys):
@@ -34,15 +37,15 @@ def encrypting(*resources, **keys):
     return {"encryption": "/enc.yaml", "trust": Trust(encryption=(rule,))}
 
 
-def test_everything_is_checked_on_a_cluster_that_answers():
+def test_all_checks_run_on_a_responding_cluster():
     assert all(finding.checked for finding in check_all(inventory(), SNAPSHOT, cluster(), frozenset()))
 
 
 @pytest.mark.parametrize(
-    ("views", "name", "reason"),
+    ("facts", "name", "reason"),
     [
         (masters(quorum=True), "other-cluster", "gateway"),
-        (masters(), "other-cluster", "no member answers"),
+        (masters(), "other-cluster", "no member responds"),
         (masters(), "refused-version", "version is unknown"),
         (cluster(state_disk=None), "disk", "df failed"),
         (cluster(clock_offset_s=math.nan), "clock", "gave no time"),
@@ -51,16 +54,20 @@ def test_everything_is_checked_on_a_cluster_that_answers():
         (cluster(encryption="/enc.yaml"), "encryption-key", "/enc.yaml cannot be read"),
     ],
 )
-def test_check_that_cannot_run_says_why(views, name, reason):
-    found = findings(views, name)
-    assert (found[0].checked, found[0].what.startswith("not checked: "), reason in found[0].what) == (False, True, True)
-    footer = findings_footer(found, list(views))
+def test_check_that_cannot_run_reports_the_reason(facts, name, reason):
+    results = findings(facts, name)
+    assert (results[0].checked, results[0].what.startswith("not checked: "), reason in results[0].what) == (
+        False,
+        True,
+        True,
+    )
+    footer = findings_footer(results, list(facts))
     assert "not checked" in footer
     assert "3 of 3" not in footer
 
 
 @pytest.mark.parametrize(
-    ("stored_with", "words"),
+    ("stored_with", "message"),
     [
         ({"secrets": ("identity",)}, "unencrypted secrets"),
         ({"secrets": ("aescbc old",)}, "aescbc old for secrets"),
@@ -68,21 +75,21 @@ def test_check_that_cannot_run_says_why(views, name, reason):
         ({"secrets": ("aescbc a",), "configmaps": ("identity",)}, None),
     ],
 )
-def test_api_servers_must_read_every_resource(stored_with, words):
-    found = findings(cluster(**encrypting("secrets", aescbc_a="1")), "encryption-key", stored_with=stored_with)
-    assert [words in finding.what for finding in found] == ([True] * 3 if words else [])
+def test_api_servers_must_be_able_to_decrypt_every_resource(stored_with, message):
+    results = findings(cluster(**encrypting("secrets", aescbc_a="1")), "encryption-key", stored_with=stored_with)
+    assert [message in finding.what for finding in results] == ([True] * 3 if message else [])
 
 
-def test_most_specific_resource_pattern_counts():
+def test_most_specific_resource_pattern_wins():
     rules = [EncryptionRule((pattern,), {pattern: ""}) for pattern in ("events", "*.", "*.apps", "*.*")]
-    asked = (("", "events"), ("", "pods"), ("apps", "deployments"), ("batch", "jobs"))
-    assert [decryption_keys(rules, *resource) for resource in asked] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
+    resources = (("", "events"), ("", "pods"), ("apps", "deployments"), ("batch", "jobs"))
+    assert [decryption_keys(rules, *resource) for resource in resources] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
 
 
 def test_different_keys_under_one_name_block():
-    views = cluster(**encrypting("secrets", aescbc_a="1"))
-    views["master-3"] = altered(views["master-3"], **encrypting("secrets", aescbc_a="2"))
-    (finding,) = findings(views, "encryption-differs")
+    facts = cluster(**encrypting("secrets", aescbc_a="1"))
+    facts["master-3"] = altered(facts["master-3"], **encrypting("secrets", aescbc_a="2"))
+    (finding,) = findings(facts, "encryption-differs")
     assert (finding.severity, finding.what.endswith("| master-3")) == (Severity.BLOCK, True)
 
 
@@ -92,20 +99,23 @@ def test_safety_snapshot_needs_space_too():
     assert findings(cluster(state_disk=disk, database_bytes=2 * GIB), "disk")
 
 
-@pytest.mark.parametrize(("threshold", "warned"), [(85, 3), (95, 0), (100, 0)])
-def test_staged_files_count_towards_image_collection(threshold, warned):
+@pytest.mark.parametrize(("threshold", "warning_count"), [(85, 3), (95, 0), (100, 0)])
+def test_staged_files_count_towards_image_gc_threshold(threshold, warning_count):
     disk = Disk("/dev/sda1 /", int(1.8 * GIB), 10 * GIB)
-    assert len(findings(cluster(state_disk=disk, image_disk=disk, image_gc_percent=threshold), "image-gc")) == warned
+    assert (
+        len(findings(cluster(state_disk=disk, image_disk=disk, image_gc_percent=threshold), "image-gc"))
+        == warning_count
+    )
 
 
 @pytest.mark.parametrize(("image", "severity"), [("etcd:3.6.4-0", Severity.BLOCK), ("etcd:3.6.5-0", Severity.WARN)])
 def test_image_is_not_trusted_to_have_a_restore_tool(image, severity):
-    found = findings(cluster(tools=(RestoreTool(ToolLocation.IMAGE, image),)), "tool", RestoreMethod("manual"))
-    assert {finding.severity for finding in found} == {severity}
+    results = findings(cluster(tools=(RestoreTool(ToolLocation.IMAGE, image),)), "tool", RestoreMethod("manual"))
+    assert {finding.severity for finding in results} == {severity}
 
 
 @pytest.mark.parametrize(("version", "blocked"), [("3.4.3", True), ("3.4.4", False)])
-def test_serving_etcd_without_a_hash_on_its_peer_port_blocks(version, blocked):
+def test_etcd_without_hash_endpoint_on_peer_port_blocks(version, blocked):
     live = replace(cluster()["master-1"].member.live, version=version)
     assert bool(findings(cluster(live=live), "no-proof")) == blocked
 
@@ -115,6 +125,6 @@ def test_alarm_with_authentication_blocks():
     assert not findings(cluster(), "alarm-auth", auth_enabled=True)
 
 
-def test_cluster_api_is_to_be_paused():
+def test_cluster_api_finding_suggests_pausing():
     (finding,) = findings(cluster(), "cluster-api", managed_by=("fleet/prod",))
     assert "kubectl patch cluster prod -n fleet --type=merge" in finding.remedy
