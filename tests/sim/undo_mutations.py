@@ -240,7 +240,7 @@ HANGS = Fault(FaultKind.HANGS, for_s=30)
 
 
 def hide_held_masters(patch: Patch) -> None:
-    patch.setattr(execute, "still_down_probe", lambda *_: {})
+    patch.setattr(execute, "still_down", lambda *_: {})
 
 
 def always_resume(patch: Patch) -> None:

@@ -136,7 +136,7 @@ class Laptop:
     def assert_waits_for_holder(self, *arguments: str | Path) -> None:
         """Assert that a command starts the countdown for taking over a run, then kill the command."""
         with self.start(*arguments) as process:
-            process.until("if it stays silent")
+            process.until("unless another arrives")
 
     def environment(self) -> dict[str, str]:
         state = {"HOME": str(self.home), "XDG_STATE_HOME": str(self.home / "state")}

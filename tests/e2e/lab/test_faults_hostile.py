@@ -79,7 +79,7 @@ def test_compromised_sender_cannot_affect_receiver(scene: Scene) -> None:
     )
     with shadow_binary(scene.lab, MIDDLE, "ssh", ssh):
         ended = scene.laptop.run(*scene.restore)
-    assert (ended.code, f"{MIDDLE} cannot send it to {LAST}" in ended.err) == (0, True), ended
+    assert (ended.code, f"{MIDDLE} cannot send the file to {LAST}" in ended.err) == (0, True), ended
     assert compromised_masters(scene.lab) == []
     scene.assert_restored()
 

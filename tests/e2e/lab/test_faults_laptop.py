@@ -179,7 +179,7 @@ def test_late_master_is_proven_after_compaction(scene: Scene) -> None:
     scene.lab.etcdctl("compact", str(newest))
     resumed = scene.resume()
     assert resumed.code == 0, resumed
-    assert f"{VICTIM}, started late, by comparison with the others" in resumed.out
+    assert f"{VICTIM} started late: proven by comparison with the others" in resumed.out
     assert truth.value_digests(scene.lab, KNOWN) == scene.known
     assert len(truth.hashes(scene.lab)) == 1
     assert truth.leftovers(scene.lab) == []

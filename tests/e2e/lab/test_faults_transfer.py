@@ -120,5 +120,5 @@ def test_transfer_falls_back_to_laptop_when_masters_cannot_connect(scene: Scene)
     with refusing_other_masters(scene, MIDDLE), refusing_other_masters(scene, LAST):
         ended = scene.laptop.run("apply", saved, confirm, cluster)
     assert ended.code == 0, ended
-    assert f"cannot send it to {MIDDLE}" in ended.err
+    assert f"cannot send the file to {MIDDLE}" in ended.err
     scene.assert_restored()

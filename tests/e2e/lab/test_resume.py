@@ -28,7 +28,7 @@ def test_resume_from_other_laptop_after_repeated_crashes(
 
     assert_status_shows_run(other_laptop, fresh, run)
     with other_laptop.start("resume", "--confirm", "lab", "-i", fresh.inventory) as process:
-        process.until("if it stays silent")
+        process.until("unless another arrives")
         truth.expire_heartbeat(fresh)
         without_snapshot = process.end()
     assert without_snapshot.code == 64, without_snapshot

@@ -17,7 +17,7 @@ def test_init_discovers_hosts_from_kubeconfig(real: RealCluster, tmp_path: Path)
     nodes = {node["metadata"]["name"]: node["metadata"]["labels"] for node in real.objects("nodes").values()}
     masters = {name for name, labels in nodes.items() if "node-role.kubernetes.io/control-plane" in labels}
     if not masters:  # only kubeadm sets that label
-        assert (ended.code, "no Node has the label of a control plane" in ended.err) == (64, True), ended
+        assert (ended.code, "no Node has a control plane label" in ended.err) == (64, True), ended
         return
     generated = load_inventory(file)
     assert {host.name for host in generated.masters} == masters

@@ -289,7 +289,7 @@ def test_snapshot_of_another_cluster_needs_override(plane: ControlPlane, tmp_pat
     with ControlPlane(tmp_path, plane.programs, "--service-cluster-ip-range=10.200.0.0/16") as other:
         words = ("svc/web", "-n", "shop", "--confirm", NAME)
         ended = recover(plane, *words, kubeconfig=other.kubeconfig)
-        assert (ended.code, "the snapshot is of another cluster" in ended.error) == (3, True), ended
+        assert (ended.code, "the snapshot is from another cluster" in ended.error) == (3, True), ended
         assert not get(other, "namespace/shop")
         ended = recover(plane, *words, "--override", "other-cluster", kubeconfig=other.kubeconfig)
         assert (ended.code, "out of range: it gets a new one" in ended.err) == (0, True), ended
@@ -399,7 +399,7 @@ def test_object_is_retried_until_its_webhook_responds(plane: ControlPlane) -> No
         "sideEffects": "None",
     }
     create(plane, "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "guard", webhooks=[webhook])
-    named = "the webhook check.example.com of validatingwebhookconfigurations/guard does not answer"
+    named = "the webhook check.example.com of validatingwebhookconfigurations/guard does not respond"
     words = ("-n", "hooked", "--confirm", NAME)
     wait_until(lambda: named in recover(plane, *words, "--dry-run", "--json", snapshot="hooked.db").out)
 
