@@ -73,7 +73,7 @@ class ByzantineHost:
             case FalseResponse.STALE:
                 return next(output for other, output in responses if other == host)
             case FalseResponse.HUGE:
-                return Output(None, failure=Failure.TOO_LONG, detail=f"{host}: its answer has more than 72 MiB")
+                return Output(None, failure=Failure.TOO_LONG, detail=f"{host}: its output has more than 72 MiB")
             case FalseResponse.ENDLESS:
                 await asyncio.sleep(command.timeout_s)
                 return Output(None, failure=Failure.TIMEOUT, detail=f"{host}: {command.argv[0]} took too long")

@@ -81,7 +81,7 @@ async def confirm_hook_if_asked(world: World, run: str, session: LaptopSession) 
 
 def never_started(error: OrchestratorError) -> bool:
     """Return True if no host knows the run, or no host has its plan."""
-    return error.message.endswith("on any host") or "has not begun" in error.message
+    return error.message.endswith("on any host") or "the run has not started" in error.message
 
 
 async def undo_run(

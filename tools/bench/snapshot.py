@@ -31,13 +31,13 @@ FILES = ((KEYS, VALUE_BYTES), (1_000_000, SMALL_VALUE_BYTES))
 _FIGURES = """
 import sys
 from pathlib import Path
-from orchestrator.adapters import snapshot_file
-from orchestrator.etcd.details import read_details
-from orchestrator.etcd.snapshot import Digest
+from orchestrator.adapters.stores import snapshot_file
+from orchestrator.etcd.details import read_stats
+from orchestrator.etcd.snapshot import FileDigest
 if "unhashed" in sys.argv:
-    snapshot_file.digest = lambda buffer, _: Digest("", len(buffer) - 32, True, True)
-found = snapshot_file.open_snapshot(Path(sys.argv[1]))
-print(found.facts, read_details(found.database, found.keys))
+    snapshot_file.hash_file = lambda buffer, _: FileDigest("", len(buffer) - 32, True, True)
+snapshot = snapshot_file.open_snapshot(Path(sys.argv[1]))
+print(snapshot.facts, read_stats(snapshot.database, snapshot.keys))
 """
 
 
