@@ -7,7 +7,7 @@ spec:
   completionMode: Indexed
   completions: 10
   parallelism: 10
-  backoffLimitPerIndex: 1 # a pod that fails is started once more, and does not end the others
+  backoffLimitPerIndex: 1 # a failed pod is retried once, and does not stop the others
   template:
     spec:
       restartPolicy: Never

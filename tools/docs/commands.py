@@ -15,24 +15,21 @@ PROGRAM = cli.load_all_commands()
 HEAD = """\
 # Commands
 
-`make docs-reference` writes this page from the program. Do not edit it by hand.
+`make docs-reference` generates this page from the CLI. Do not edit it by hand.
 
-Results go to standard output. Progress and errors go to standard error. A failure ends with a line
-`error:` and, if a command continues from there, a line `next:`. [Exit codes](exit-codes.md) lists
-what each exit status means.
+Results go to standard output; progress and [errors](exit-codes.md) go to standard error.
 
-The first Ctrl-C lets running steps finish and starts no new ones. The second Ctrl-C leaves at once;
-steps that already run on hosts finish there.
+The first Ctrl-C lets running steps finish and starts no new ones. The second Ctrl-C exits at once;
+running steps still finish on their hosts.
 
-With `--json`, a command prints one document on standard output, also if it fails. Its `kind` is the
-name of its schema: `orchestrator schema status` prints the JSON Schema of what `status --json`
-prints. `format` grows only if a key is renamed or changes its meaning. The files that `plan -o` and
-`backup` write have the schemas `saved-plan` and `backup-facts`.
+With `--json`, a command prints one document on standard output, even if it fails. Its `kind` is the
+name of its schema: `orchestrator schema status` prints the JSON Schema of `status --json`. `format`
+increases only if a key is renamed or changes its meaning. The files that `plan -o` and `backup`
+write have the schemas `saved-plan` and `backup-facts`.
 
-If sudo needs a password, the program asks for each host; Enter repeats the last one. For all hosts
-with `sudo: password` in the inventory it asks once. In a script, `ORCHESTRATOR_SUDO_PASSWORD_FILE`
-names a folder with a file for each host, named as in the inventory, or one file. That file is for
-the hosts with `sudo: password`; if no host has that setting, for all.
+If sudo needs a password, you are prompted for each host; Enter reuses the last password. Hosts with
+`sudo: password` in the inventory share one prompt. In a script, set
+[`ORCHESTRATOR_SUDO_PASSWORD_FILE`](files.md#environment-variables).
 """
 
 

@@ -15,39 +15,38 @@ NEWEST_PATCH = 99
 HEAD = f"""\
 # Which etcd, which tool, which snapshot
 
-`make docs-reference` writes this page from the rules that the checks use. Do not edit it by hand. A
-test restores with real programs in every combination ({", ".join(VERSIONS)}), and compares
-what they do with these rules.
+`make docs-reference` generates this page from the checks' rules. Do not edit it by hand. A test
+verifies the rules with real binaries in every combination ({", ".join(VERSIONS)}).
 
-`orchestrator check` reads the versions of etcd and of its tools on every master. Before anything
-changes, it blocks what does not work.
+`orchestrator check` reads the versions of etcd and of its tools on every master. It blocks unsupported
+combinations before anything changes.
 """
 
 SNAPSHOT = """
 ## Which etcd serves which snapshot
 
-"No" means that etcd ends at its start: [refused-version](checks.md). "Override"
-means that it serves the data, but that etcd's own rules do not allow the step back:
+"No" means that etcd exits at startup: [refused-version](checks.md). "Override"
+means that etcd serves the data, but does not support the downgrade:
 [newer-version](checks.md).
 
 """
 
 DOWNGRADE = """
-A snapshot that was taken while `etcdctl downgrade` was in progress knows its target:
+A snapshot taken during `etcdctl downgrade` records the target version:
 
 """
 
 TOOL = """
 ## Which tool restores for which etcd
 
-The tool's version does not have to be etcd's: the restored member holds the same data, with the
-same HashKV. An etcd of 3.6 or later finds no other member after a restore by etcdctl 3.4.
+The tool's version need not match etcd's: the restored member holds the same data, with the
+same HashKV. etcd 3.6 or later finds no peers after a restore by etcdctl 3.4.
 
 """
 
 TAIL = """
-Without the bump, clients that did not notice the outage miss changes until they restart. One master
-without it means that no master does it: [no-bump](checks.md). `--etcdutl FILE` sends one
+Without the bump, clients that did not notice the outage miss changes until they restart. If one
+master cannot bump, none does: [no-bump](checks.md). `--etcdutl FILE` sends one
 tool to all masters.
 
 ## What differs between versions
@@ -56,10 +55,10 @@ tool to all masters.
 | --- | --- | --- | --- |
 | `totalKey` of `snapshot status` | all entries | all entries | live keys |
 | `snapshot status` and `restore` | etcdctl | etcdutl or etcdctl | etcdutl |
-| asked for the HashKV at a compacted revision | hangs up | says so | says so |
+| HashKV request at a compacted revision | closes the connection | returns an error | returns an error |
 | members are read from | the v2 store | the v2 store | the database |
 
-`orchestrator snapshot inspect FILE` prints both counts of keys.
+`orchestrator snapshot inspect FILE` prints both key counts.
 """
 
 
@@ -70,7 +69,7 @@ def page() -> str:
         "snapshot of", etcd, {f"etcd {format_version(written)}": _snapshot_row(written) for written in MINORS}
     )
     downgrades = {
-        f"{format_version(written)}, going down to {format_version(target)}": _downgrade_row(written, target)
+        f"{format_version(written)}, downgrading to {format_version(target)}": _downgrade_row(written, target)
         for target, written in pairwise(MINORS)
     }
     tools = {

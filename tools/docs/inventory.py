@@ -12,16 +12,15 @@ from orchestrator.distros import DISTROS
 HEAD = """\
 # The inventory file
 
-`make docs-reference` writes this page from the JSON Schema. Do not edit it by hand. Your editor can
-use the same schema: `orchestrator schema inventory` prints it. There is a
+`make docs-reference` generates this page from the JSON Schema. Do not edit it by hand. Your editor
+can use the same schema: `orchestrator schema inventory` prints it. There is a
 [complete example](../../inventories/) for every distribution.
 
-- A host's own settings win over its group's, and these win over `defaults`, key by key.
-- The program reports all faults at once: file, line, column, what is wrong, and what you may have
-  meant.
-- Your `~/.ssh/config` and your agent count. Host keys are always checked; no setting turns that
+- A host's own settings override its group's, which override `defaults`, key by key.
+- All errors are reported at once, with file, line, column, cause and a suggested correction.
+- Your `~/.ssh/config` and SSH agent are used. Host keys are always checked; no setting turns that
   off.
-- No password belongs in this file.
+- Never put a password in this file.
 - Short forms: `m1: 10.0.0.1` for a host, a list of addresses for `hosts`, one value for `host_key`
   or `known_hosts`, and `false` for `off`. Every group except `masters` may be empty.
 - The file is UTF-8, or UTF-16 with a byte order mark. Its limits are 4 MiB, 10,000 hosts, 200,000
@@ -39,7 +38,7 @@ SECTIONS = (
         "Units",
         "`units` names systemd units. With kubeadm and systemd, the kubelet's unit is `kubelet` by default.",
     ),
-    ("Paths", "Paths", "`paths` names files and folders on the hosts."),
+    ("Paths", "Paths", "`paths` names files and directories on the hosts."),
     ("Policies", "Policies", "`policies` records what you decide before a restore."),
     ("Workers", "WorkerPolicy", "`policies.workers` decides how a restore restarts the workers."),
     ("A hook for the volumes", "VolumesHook", "`policies.volumes` may be this mapping: see [volumes](../volumes.md)."),
