@@ -178,13 +178,15 @@ PARSERS = parsers()
 def views_with_facts(distro: str, facts: dict[str, str]) -> dict[str, HostFacts]:
     """Parse ``facts`` as master-1 with the given distribution, and return it together with two healthy masters."""
     reader = DISTROS[distro]
-    view = reader.read_host(HOST, facts, 0.0)
-    if reader.volume_query(HOST, view):
-        view = reader.read_volume(view, facts)
-    return HONEST | {"master-1": view}
+    host_facts = reader.read_host(HOST, facts, 0.0)
+    if reader.volume_query(HOST, host_facts):
+        host_facts = reader.read_volume(host_facts, facts)
+    return HONEST | {"master-1": host_facts}
 
 
-def run_all_checks(views: Mapping[str, HostFacts]) -> list[Finding]:
+def run_all_checks(facts_by_host: Mapping[str, HostFacts]) -> list[Finding]:
     methods = (RestoreMethod("aided"), RestoreMethod("manual"))
     cluster, snapshot = PLAN.inventory, PLAN.snapshot
-    return [finding for method in methods for finding in check_all(cluster, snapshot, views, frozenset(), method)]
+    return [
+        finding for method in methods for finding in check_all(cluster, snapshot, facts_by_host, frozenset(), method)
+    ]

@@ -1,4 +1,4 @@
-"""The pages are true: their commands parse, their links and files exist, their inventories are valid."""
+"""The documentation is accurate: its commands parse, its links and files exist, and its inventories are valid."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ FOREIGN_OPTIONS = {
 }
 FOREIGN_OPTIONS |= {"--etcd-prefix", "--etcd-servers-overrides", "--force-new-cluster", "--quota-backend-bytes"}
 FOREIGN_OPTIONS |= {"--encryption-provider-config", "--nthreads", "--resources", "--secure-port", "--wal-dir"}
-"""Options of other programs that the pages mention by themselves."""
+"""Options of other tools that the pages mention without their command."""
 
 ROOTS = (ROOT, ROOT / "orchestrator", ROOT / "templates/host")
 TREE = {path.name for root in ROOTS for path in root.iterdir()} - {"etcd"}
-"""Where a path of this repository begins; `etcd/` may be one on a host."""
+"""The first components of paths in this repository. `etcd/` is excluded because it may be a path on a host."""
 
 MAKEFILES = "\n".join(read(path) for path in (ROOT / "Makefile", *ROOT.glob("t*/**/*.mk")))
 
@@ -45,8 +45,8 @@ MAKEFILES = "\n".join(read(path) for path in (ROOT / "Makefile", *ROOT.glob("t*/
 # --- Commands -------------------------------------------------------------------------------------------
 
 
-def typed_in(page: Path) -> list[str]:
-    """Every line of ours that a reader may type, and every inline command that has arguments."""
+def command_lines_in(page: Path) -> list[str]:
+    """Return the page's `orchestrator` command lines, including inline commands that have arguments."""
     text = read(page)
     lines = [re.sub(r"^(\w+=\S+ )*(\.venv/bin/)?", "", line) for line in markdown.command_lines(text)]
     lines += [code for code in markdown.inline_codes(text) if len(code.split()) > 2 or " --" in code]
@@ -54,7 +54,7 @@ def typed_in(page: Path) -> list[str]:
 
 
 def parse(line: str) -> None:
-    """Raises whatever the program says to that line; runs nothing."""
+    """Parse a command line without running it. Raise Typer's error if the line is invalid."""
     words = shlex.split(line, comments=True)[1:]
     command: Any = commands.PROGRAM
     while words and words[0] in getattr(command, "commands", {}):
@@ -66,15 +66,15 @@ def parse(line: str) -> None:
 
 @GUIDE
 def test_every_command_line_parses(page: Path) -> None:
-    for line in typed_in(page):
+    for line in command_lines_in(page):
         try:
             parse(line)
         except Exception as error:  # Typer's usage errors share no public base class
-            said = error.format_message() if hasattr(error, "format_message") else error
-            raise AssertionError(f"{line}: {said}") from error
+            message = error.format_message() if hasattr(error, "format_message") else error
+            raise AssertionError(f"{line}: {message}") from error
 
 
-def test_job_of_a_fleet_runs_a_command() -> None:
+def test_fleet_job_has_valid_command() -> None:
     job = yaml.safe_load(read(ROOT / "docs/fleet/job.yml"))
     (container,) = job["spec"]["template"]["spec"]["containers"]
     parse(shlex.join(("orchestrator", *container["args"])))
@@ -82,7 +82,7 @@ def test_job_of_a_fleet_runs_a_command() -> None:
 
 
 def test_command_lines_are_found() -> None:
-    assert "orchestrator finish -i prod-1.yml" in typed_in(ROOT / "README.md")
+    assert "orchestrator finish -i prod-1.yml" in command_lines_in(ROOT / "README.md")
 
 
 @pytest.mark.parametrize("line", ["orchestrator apply", "orchestrator frobnicate x y", "orchestrator status --no"])
@@ -95,16 +95,16 @@ def test_a_wrong_command_line_does_not_parse(line: str) -> None:
 def test_every_command_that_is_mentioned_exists(page: Path) -> None:
     known = {word for name in commands.all_commands() for word in (name, name.split()[0])}
     for code in markdown.inline_codes(read(page)):
-        if found := re.match(r"orchestrator ([a-z][a-z-]*)( [a-z]+)?", code):
-            assert found[1] in known, code
+        if match := re.match(r"orchestrator ([a-z][a-z-]*)( [a-z]+)?", code):
+            assert match[1] in known, code
 
 
 @GUIDE
 def test_every_option_that_is_mentioned_exists(page: Path) -> None:
     known = {flag for command in commands.all_commands().values() for flag in commands.flags(command)}
     known |= set(commands.flags(commands.PROGRAM)) | FOREIGN_OPTIONS | {"--help"}
-    told = {code.split()[0] for code in markdown.inline_codes(read(page)) if re.match(r"--?[a-z]", code)}
-    assert {flag for flag in told if not flag[1:2].isdigit()} <= known
+    documented = {code.split()[0] for code in markdown.inline_codes(read(page)) if re.match(r"--?[a-z]", code)}
+    assert {flag for flag in documented if not flag[1:2].isdigit()} <= known
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ def test_every_make_target_exists(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", ALL_PAGES, ids=name_of)
-def test_links_lead_somewhere(page: Path) -> None:
+def test_links_resolve(page: Path) -> None:
     for link in markdown.links(read(page)):
         path, _, anchor = link.partition("#")
         if "://" in link:
@@ -157,15 +157,15 @@ def test_every_file_that_is_named_exists(page: Path) -> None:
 def test_every_page_can_be_reached_from_the_readme() -> None:
     reached = {ROOT / "README.md"}
     while True:
-        found = {
+        linked = {
             (page.parent / link.partition("#")[0]).resolve()
             for page in reached
             for link in markdown.links(read(page))
             if "://" not in link and link.partition("#")[0].endswith(".md")
         }
-        if found <= reached:
+        if linked <= reached:
             break
-        reached |= found
+        reached |= linked
     assert set(GUIDES) <= reached
 
 
@@ -182,7 +182,7 @@ def yaml_blocks() -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("text", [pytest.param(text, id=name) for name, text in yaml_blocks()])
-def test_every_yaml_block_is_a_fleet_or_an_inventory_or_part_of_one(text: str) -> None:
+def test_every_yaml_block_is_valid_fleet_or_inventory(text: str) -> None:
     if "clusters:" in text:
         parse_fleet(read_yaml(text), "page")
         return
@@ -191,9 +191,9 @@ def test_every_yaml_block_is_a_fleet_or_an_inventory_or_part_of_one(text: str) -
     parse_inventory(read_yaml(text), "page", DISTROS)
 
 
-def test_phases_are_those_of_the_program() -> None:
-    told = [row[0] for row in markdown.table(read(HOW_IT_WORKS), "phase")]
-    assert told == [name.value for name in PhaseName]
+def test_documented_phases_match_code() -> None:
+    documented = [row[0] for row in markdown.table(read(HOW_IT_WORKS), "phase")]
+    assert documented == [name.value for name in PhaseName]
 
 
 def test_every_distribution_has_its_page_and_its_row() -> None:
@@ -202,7 +202,7 @@ def test_every_distribution_has_its_page_and_its_row() -> None:
     assert set(DISTROS) == rows == pages
 
 
-def test_pages_that_the_program_names_exist() -> None:
+def test_pages_named_in_source_exist() -> None:
     named = {
         page
         for path in (ROOT / "orchestrator").rglob("*.py")

@@ -1,4 +1,4 @@
-"""Facts are pairs: what the host scripts print, what the modules declare in FACTS, and what they read are the same."""
+"""The facts that host scripts print, that modules declare in FACTS, and that modules read are the same."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_services_are_printed_under_the_names_that_are_read() -> None:
     assert printed == read != set()
 
 
-def test_a_pattern_is_filled_in_by_its_caller_only() -> None:
+def test_wildcard_facts_do_not_overlap_plain_facts() -> None:
     patterns = {name for names in _printed().values() for name in names if "*" in name}
     assert patterns == {"*_unit", "*_environment_*", "file:*", "static_pod_*", "pod_config_*"}
     plain = {name for names in _printed().values() for name in names} - patterns
@@ -55,7 +55,7 @@ def _texts() -> dict[str, str]:
 
 
 def _printed() -> dict[str, set[str]]:
-    """Script file -> names, with ``*`` for what the script fills in. facts.sh itself prints for its callers."""
+    """Return the fact names by script, with ``*`` for variable parts. facts.sh only prints for its callers."""
     return {
         file: {_FILLED_IN.sub("*", name.strip('"')) for name in _PRINTED.findall(text)}
         for file, text in _texts().items()
@@ -64,14 +64,16 @@ def _printed() -> dict[str, set[str]]:
 
 
 def _declared() -> dict[Path, dict[str, list[str]]]:
-    found: dict[Path, dict[str, list[str]]] = {}
+    facts_by_module: dict[Path, dict[str, list[str]]] = {}
     for module in PACKAGE.rglob("*.py"):
         for node in ast.parse(module.read_text()).body:
             if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "FACTS":
                 declared: dict[str, str] = ast.literal_eval(node.value)
-                found[module] = {file: names.split() for file, names in declared.items()}
-                assert all(sorted(set(names)) == names for names in found[module].values()), f"sort FACTS of {module}"
-    return found
+                facts_by_module[module] = {file: names.split() for file, names in declared.items()}
+                assert all(sorted(set(names)) == names for names in facts_by_module[module].values()), (
+                    f"sort FACTS of {module}"
+                )
+    return facts_by_module
 
 
 def _by_script(declared: dict[Path, dict[str, list[str]]]) -> dict[str, set[str]]:
@@ -83,7 +85,7 @@ def _by_script(declared: dict[Path, dict[str, list[str]]]) -> dict[str, set[str]
 
 
 def _read(tree: ast.Module) -> set[str]:
-    """The names in ``facts[...]``, ``facts.get(...)``, ``... in facts``, and a prefix of names that are looped over."""
+    """Return the names in ``facts[...]``, ``facts.get(...)`` and ``... in facts``, and prefixes matched in loops."""
     loops = _loops(tree)
     return {name for node in ast.walk(tree) for key in _keys(node) for name in _names(key, loops)}
 
@@ -113,15 +115,19 @@ def _prefix(test: ast.Call) -> ast.expr:
 
 
 def _loops(tree: ast.Module) -> dict[str, set[str]]:
-    """Variables that run over a tuple of texts."""
+    """Return the values of each variable that loops over a tuple of strings."""
     loops: dict[str, set[str]] = {}
     for node in ast.walk(tree):
         match node:
             case (
-                ast.comprehension(target=ast.Name(id=name), iter=ast.Tuple(elts=found))
-                | ast.For(target=ast.Name(id=name), iter=ast.Tuple(elts=found))
+                ast.comprehension(target=ast.Name(id=name), iter=ast.Tuple(elts=elements))
+                | ast.For(target=ast.Name(id=name), iter=ast.Tuple(elts=elements))
             ):
-                texts = {it.value for it in found if isinstance(it, ast.Constant) and isinstance(it.value, str)}
+                texts = {
+                    element.value
+                    for element in elements
+                    if isinstance(element, ast.Constant) and isinstance(element.value, str)
+                }
                 loops.setdefault(name, set()).update(texts)
     return loops
 

@@ -1,7 +1,7 @@
-"""What a host says may be anything: every parser of it answers, or raises its own error, within bounded time.
+"""Every parser of host output returns or raises a documented error in bounded time, whatever the input.
 
-Parsers are found by their names, `parse_...` and `read_...`, and called by the types of their parameters: a new one is
-covered without a line here. Errors of its own are those that its docstring, or its module's, names after "Raises".
+Parsers are discovered by the prefixes `parse_` and `read_` and called according to their parameter types, so a new
+parser is covered automatically. Its documented errors are those after "Raises" in its own or its module's docstring.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from tests.support.hostile_hosts import (
 hostile = st.lists(st.sampled_from(HOSTILE_STRINGS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(
     HOSTILE_STRINGS
 )
-few = settings(max_examples=20)
+few_examples = settings(max_examples=20)
 """`make fuzz` tries many more."""
 
 
@@ -43,37 +43,40 @@ def test_parsers_are_found() -> None:
         "core.runs.markers.parse_settle",
     } <= {*PARSERS}
     assert not {
-        name: kind for name, it in PARSERS.items() for kind in it.kinds.values() if kind not in ARGUMENT_FACTORIES
+        name: kind
+        for name, parser in PARSERS.items()
+        for kind in parser.kinds.values()
+        if kind not in ARGUMENT_FACTORIES
     }
 
 
 @pytest.mark.parametrize("name", PARSERS)
-@few
+@few_examples
 @given(text=hostile)
-def test_hostile_words_raise_no_foreign_error(name: str, text: str) -> None:
+def test_parser_raises_only_documented_errors(name: str, text: str) -> None:
     PARSERS[name].call(text)
 
 
 @pytest.mark.parametrize("distro", DISTROS)
-@few
+@few_examples
 @given(text=hostile)
-def test_hostile_master_ends_no_check(distro: str, text: str) -> None:
+def test_hostile_facts_do_not_crash_checks(distro: str, text: str) -> None:
     run_all_checks(views_with_facts(distro, replace_every_third_fact(text)))
 
 
 @pytest.mark.parametrize("name", MASTER)
-@few
+@few_examples
 @given(data=st.data())
-def test_one_wrong_word_of_a_master_ends_no_check(name: str, data: st.DataObject) -> None:
-    """All else is as a real host said it, so that the word gets far."""
+def test_one_hostile_word_does_not_crash_checks(name: str, data: st.DataObject) -> None:
+    """All other facts come from a real host, so that the hostile word gets past the early validation."""
     text = MASTER[name]
-    places = [found.span() for found in re.finditer(r"[^\s=,\"']+", text)] or [(0, len(text))]
-    start, end = data.draw(st.sampled_from(places))
+    spans = [match.span() for match in re.finditer(r"[^\s=,\"']+", text)] or [(0, len(text))]
+    start, end = data.draw(st.sampled_from(spans))
     word = data.draw(st.sampled_from((*HOSTILE_STRINGS, f"{text[start:end]}{POISON}")))
     run_all_checks(views_with_facts("kublr", MASTER | {name: text[:start] + word + text[end:]}))
 
 
-def test_route_that_is_no_number_ends_no_check() -> None:
+def test_non_numeric_route_does_not_crash_checks() -> None:
     run_all_checks(
         views_with_facts(
             "kublr",
@@ -82,21 +85,23 @@ def test_route_that_is_no_number_ends_no_check() -> None:
     )
 
 
-def test_commands_for_the_operator_quote_what_a_host_says() -> None:
-    """Every text of a view is hostile: pasted into a shell, a remedy must not run it."""
-    views = {name: poisoned(view) for name, view in HONEST.items()}
-    found = run_all_checks({name: builders.altered(view, data_entries=("restore.db",)) for name, view in views.items()})
-    said = [finding.remedy for finding in found if "curl x" in finding.remedy]
-    assert said
-    for remedy in said:
+def test_remedies_quote_host_output() -> None:
+    """Every path in the facts contains a shell command. Pasting a remedy into a shell must not run that command."""
+    facts_by_host = {name: poisoned(facts) for name, facts in HONEST.items()}
+    findings = run_all_checks(
+        {name: builders.altered(facts, data_entries=("restore.db",)) for name, facts in facts_by_host.items()}
+    )
+    remedies = [finding.remedy for finding in findings if "curl x" in finding.remedy]
+    assert remedies
+    for remedy in remedies:
         assert any(POISON in word for word in shlex.split(remedy)), remedy
 
 
 def poisoned(value: Any) -> Any:
-    """The same value with the poison behind every path in it."""
+    """Return a copy of the value with ``POISON`` appended to every path."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        parts = {it.name: poisoned(getattr(value, it.name)) for it in dataclasses.fields(value)}
+        parts = {field.name: poisoned(getattr(value, field.name)) for field in dataclasses.fields(value)}
         return dataclasses.replace(value, **parts)
     if isinstance(value, tuple):
-        return tuple(poisoned(it) for it in value)
+        return tuple(poisoned(item) for item in value)
     return f"{value}{POISON}" if isinstance(value, str) and value.startswith("/") else value

@@ -1,4 +1,4 @@
-"""docs/reference/ is true: the generated pages are current, checks and exit codes are those of the code."""
+"""docs/reference/ is accurate: generated pages are current, and the checks and exit codes match the code."""
 
 from __future__ import annotations
 
@@ -43,13 +43,13 @@ def codes_of(kind: type[OrchestratorError]) -> set[int]:
     return {kind.exit_code}
 
 
-def test_exit_codes_are_those_of_the_errors() -> None:
-    told = {row[1].strip("`"): codes_in(row[0]) for row in EXIT_CODES if row[1]}
-    assert told == {kind.__name__: codes_of(kind) for kind in every_error()}
+def test_documented_exit_codes_match_errors() -> None:
+    documented = {row[1].strip("`"): codes_in(row[0]) for row in EXIT_CODES if row[1]}
+    assert documented == {kind.__name__: codes_of(kind) for kind in every_error()}
     assert {code for row in EXIT_CODES if not row[1] for code in codes_in(row[0])} == {0, 2}
 
 
-def test_the_tree_in_the_errors_docstring_is_true() -> None:
+def test_error_tree_in_docstring_matches_errors() -> None:
     tree = dict(re.findall(r"(\w+Error) +([\d, ]+?) {3}", errors.__doc__ or ""))
     assert {name: codes_in(codes) for name, codes in tree.items()} == {
         kind.__name__: codes_of(kind) for kind in every_error()
@@ -60,14 +60,14 @@ def test_the_tree_in_the_errors_docstring_is_true() -> None:
 
 CHECK_FILES = tuple(f"core/checks/{path.name}" for path in (ROOT / "orchestrator/core/checks").glob("*.py"))
 DISTROS = tuple(f"distros/{path.name}" for path in (ROOT / "orchestrator/distros").glob("*.py"))
-APP = tuple(f"app/{path.name}" for path in (ROOT / "orchestrator/app").glob("*.py"))
-MAKERS = (*CHECK_FILES, *DISTROS, *APP, "core/plans/undo/rollback.py")
-OF_THE_READER = {"unhashed"}
-"""The snapshot reader's own, not a finding of a host."""
+APP = tuple(str(path.relative_to(ROOT / "orchestrator")) for path in (ROOT / "orchestrator/app").rglob("*.py"))
+FINDING_SOURCES = (*CHECK_FILES, *DISTROS, *APP, "core/plans/undo/rollback.py")
+SNAPSHOT_READER_CHECKS = {"unhashed"}
+"""Checks that the snapshot reader makes itself, without creating a finding."""
 
 
-def calls(files: tuple[str, ...]) -> Iterator[tuple[str, str, ast.Call]]:
-    """Each call that makes a finding: the check's name, the function that is called, the call."""
+def finding_calls(files: tuple[str, ...]) -> Iterator[tuple[str, str, ast.Call]]:
+    """Yield the check name, the called function and the call node for each call that creates a finding."""
     for file in files:
         for node in ast.walk(ast.parse(read(ROOT / "orchestrator" / file))):
             if isinstance(node, ast.Call):
@@ -76,23 +76,27 @@ def calls(files: tuple[str, ...]) -> Iterator[tuple[str, str, ast.Call]]:
 
 def _names(call: ast.Call) -> Iterator[str]:
     called = ast.unparse(call.func)
-    given = [keyword.value for keyword in call.keywords if called == "Finding" and keyword.arg == "name"]
-    given += call.args[:1] if called in ("block", "warn", "unchecked") else []
-    yield from (value.value for value in given if isinstance(value, ast.Constant) and isinstance(value.value, str))
+    arguments = [keyword.value for keyword in call.keywords if called == "Finding" and keyword.arg == "name"]
+    arguments += call.args[:1] if called in ("block", "warn", "unchecked") else []
+    yield from (value.value for value in arguments if isinstance(value, ast.Constant) and isinstance(value.value, str))
 
 
 def test_every_check_has_its_row_and_every_row_its_check() -> None:
     assert list(CHECKS) == sorted(CHECKS)
-    assert set(CHECKS) == {name for name, _, _ in calls(MAKERS)} | OF_THE_READER
+    assert set(CHECKS) == {name for name, _, _ in finding_calls(FINDING_SOURCES)} | SNAPSHOT_READER_CHECKS
 
 
-def test_severities_are_those_of_the_checks() -> None:
-    for name, called, _ in calls(MAKERS):
+def test_documented_severities_match_checks() -> None:
+    for name, called, _ in finding_calls(FINDING_SOURCES):
         word = {"block": "blocker", "warn": "warning"}.get(called)
         assert word is None or word in CHECKS[name][0], name
 
 
-def test_overrides_are_those_of_the_checks() -> None:
+def test_documented_overrides_match_checks() -> None:
     listed = {name for name, (_, override, _) in CHECKS.items() if override == "yes"}
-    can = {name for name, _, call in calls(MAKERS) if any(keyword.arg == "can_override" for keyword in call.keywords)}
-    assert listed == can | OF_THE_READER == set(OVERRIDABLE)
+    overridable = {
+        name
+        for name, _, call in finding_calls(FINDING_SOURCES)
+        if any(keyword.arg == "can_override" for keyword in call.keywords)
+    }
+    assert listed == overridable | SNAPSHOT_READER_CHECKS == set(OVERRIDABLE)

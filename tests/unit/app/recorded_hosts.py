@@ -1,4 +1,4 @@
-"""Hosts that answer with recorded output."""
+"""Fake hosts that respond with recorded output."""
 
 from __future__ import annotations
 
@@ -23,29 +23,29 @@ from tests.unit.distros.recordings import recorded
 EMPTY = {"members_on_disk": "", "peer_version": "", "peer_members": ""}
 
 
-SILENT = Output(None, failure=Failure.UNREACHABLE, detail="no route")
+UNREACHABLE = Output(None, failure=Failure.UNREACHABLE, detail="no route")
 
 
 @dataclass(frozen=True)
 class Recorded:
-    """A host in the middle of a run: it answers every look with the same facts, and has the run's plan."""
+    """A host in the middle of a run. It has the run's plan and returns the same facts for every query."""
 
-    made: Plan
+    run_plan: Plan
     changed: dict[str, str]
 
     async def query(self, command: Command) -> Output:
-        facts = recorded("master") | {"run": RUN, "plan_sha256": f"{self.made.sha256}  plan.json"} | self.changed
+        facts = recorded("master") | {"run": RUN, "plan_sha256": f"{self.run_plan.sha256}  plan.json"} | self.changed
         return Output(0, facts_text(facts).encode())
 
     async def read(self, path: str, most_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
-        yield canonical_json(self.made).encode()
+        yield canonical_json(self.run_plan).encode()
 
 
-def known(*, made: Plan, changed: dict[str, str] | None) -> LoadedRun:
-    """What a laptop knows that goes on without master-2. ``changed`` is None where that is silent."""
-    opened: dict[str, Remote | Output] = {"master-2": SILENT}
+def load_recorded_run(*, run_plan: Plan, changed: dict[str, str] | None) -> LoadedRun:
+    """Load the run with master-2 left out. ``changed`` overrides its facts; None makes it unreachable."""
+    opened: dict[str, Remote | Output] = {"master-2": UNREACHABLE}
     opened |= {
-        host.name: cast(Remote, Recorded(made, {} if host.name != "master-2" else changed or {}))
+        host.name: cast(Remote, Recorded(run_plan, {} if host.name != "master-2" else changed or {}))
         for host in inventory().hosts
         if host.name != "master-2" or changed is not None
     }

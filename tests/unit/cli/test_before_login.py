@@ -1,4 +1,4 @@
-"""What the laptop alone can refuse is refused before the first login."""
+"""Arguments that can be validated locally are rejected before the first login."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ masters: {hosts: {master-1: {address: 127.0.0.1, port: 1}}}
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         (["plan", "--snapshot", "here.db", "--strategy", "foo"], "'foo' is not one of aided, manual"),
         (["plan", "--snapshot", "gone.db"], "cannot read the snapshot gone.db: no such file"),
-        (["plan", "--snapshot", "."], ". is a folder: name a file in it"),
+        (["plan", "--snapshot", "."], ". is a directory: name a file in it"),
         (["restore", "--snapshot", "here.db", "--limit-rate", "abc"], "invalid rate 'abc'"),
         (["restore", "--snapshot", "here.db", "--confirm", "Prod-1"], "the cluster is prod-1, not 'Prod-1'"),
         (["restart-workers", "--restart", "foo"], "'foo' is not one of reboot, pods, services"),
@@ -34,11 +34,11 @@ masters: {hosts: {master-1: {address: 127.0.0.1, port: 1}}}
         (["backup", "schedule", "--folder", "/a/$(reboot)"], "--folder: '/a/$(reboot)' is not an absolute path"),
         (["backup", "schedule", "--encrypt-to", "AGE-SECRET-KEY-1X"], "--encrypt-to has a secret key"),
     ],
-    ids=lambda it: " ".join(it) if isinstance(it, list) else "",
+    ids=lambda value: " ".join(value) if isinstance(value, list) else "",
 )
-def test_wrong_word_is_refused_before_any_login(
+def test_invalid_argument_is_refused_before_any_login(
     words: list[str],
-    said: str,
+    message: str,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -49,9 +49,9 @@ def test_wrong_word_is_refused_before_any_login(
     monkeypatch.setattr(sys, "argv", ["orchestrator", *words, "-i", "prod-1.yml"])
     with pytest.raises(SystemExit):
         main()
-    told = capsys.readouterr().err
-    assert said in told
-    assert "connecting" not in told
+    stderr = capsys.readouterr().err
+    assert message in stderr
+    assert "connecting" not in stderr
 
 
 @pytest.mark.parametrize(
@@ -74,5 +74,5 @@ def test_only_close_and_harmless_suggestions_are_shown(
     assert f"error: {shown}\n" in capsys.readouterr().err
 
 
-def test_home_after_an_equals_sign() -> None:
+def test_tilde_is_expanded_after_option_equals_sign() -> None:
     assert expand_tildes(["plan", "--snapshot=~/a.db", "a=~/b"]) == ["plan", f"--snapshot={Path.home()}/a.db", "a=~/b"]

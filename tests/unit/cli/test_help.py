@@ -15,22 +15,22 @@ from orchestrator.cli.main import app, load_all_commands
 
 
 def help_pages() -> Iterator[tuple[str, str]]:
-    """The command line that asks for it, and the help of every command and group of commands."""
+    """Yield the command line and the help text of every command and command group."""
     todo: list[tuple[tuple[str, ...], Any]] = [((), load_all_commands())]
     while todo:
         words, command = todo.pop()
         result = CliRunner().invoke(app, (*words, "--help"), prog_name="orchestrator", terminal_width=80)
         yield " ".join((*words, "--help")), result.stdout
-        todo += [((*words, name), it) for name, it in getattr(command, "commands", {}).items()]
+        todo += [((*words, name), child) for name, child in getattr(command, "commands", {}).items()]
 
 
 PAGES = dict(help_pages())
 
 
 def section(page: str, name: str) -> list[str]:
-    """The lines below ``name:``; those that Typer itself brings are left out."""
-    _, found, rest = page.partition(f"\n{name}:\n")
-    lines = rest.partition("\n\n")[0].splitlines() if found else []
+    """Return the lines of the section ``name``, without the options that Typer adds."""
+    _, heading, rest = page.partition(f"\n{name}:\n")
+    lines = rest.partition("\n\n")[0].splitlines() if heading else []
     return [line for line in lines if "completion" not in line and "customize the installation" not in line]
 
 
@@ -45,7 +45,7 @@ def test_each_argument_fits_on_one_line(page: str) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_no_first_line_of_a_command_is_cut(page: str) -> None:
+def test_no_command_summary_is_truncated(page: str) -> None:
     assert [line for line in PAGES[page].splitlines() if re.search(r"\w\.\.\.$", line)] == []
 
 

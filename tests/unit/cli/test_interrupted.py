@@ -15,11 +15,11 @@ from orchestrator.engine.stop import StopRequest
 
 
 @pytest.mark.parametrize(("has_begun", "command"), [(False, "check"), (True, "resume")])
-def test_next_command(
+def test_interrupt_suggests_resume_only_during_run(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_begun: bool, command: str
 ) -> None:
     monkeypatch.setattr("sys.argv", ["orchestrator", "check"])
-    monkeypatch.setattr(stop, "_last_signal", 0)  # so that later tests get both back
+    monkeypatch.setattr(stop, "_last_signal", 0)  # monkeypatch restores both for later tests
     monkeypatch.setattr(stop, "_during_a_run", False)
 
     async def work() -> None:

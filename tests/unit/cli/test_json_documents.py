@@ -1,4 +1,4 @@
-"""Every document that a command prints with `--json` or writes fits the schema that `schema` prints for it."""
+"""Every JSON document that a command prints or writes matches the schema that `schema` prints for it."""
 
 from __future__ import annotations
 
@@ -66,7 +66,8 @@ from tests.unit.core.plans.sample_plan import golden_plan
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
 
-SOURCES = [path for path in sorted(Path(cli.__path__[0]).glob("*.py")) if path.name != "schema.py"]  # JSON Schema's own
+# schema.py prints JSON Schema itself, not a document.
+SOURCES = [path for path in sorted(Path(cli.__path__[0]).glob("*.py")) if path.name != "schema.py"]
 
 STATUS = BackupStatus(
     host="master-1",
@@ -81,7 +82,7 @@ STATUS = BackupStatus(
         good_at_s=90_000, age_s=10_000, name="prod-1-w", revision=7, last="good", overdue=False
     ),
 )
-VERDICT = Verification(
+VERIFICATION = Verification(
     size_bytes=4096,
     sha256="ab",
     trailer=Trailer.MISSING,
@@ -93,7 +94,7 @@ VERDICT = Verification(
     readable_entries=0,
     readable_revision=0,
 )
-FACTS = BackupMetadata(
+METADATA = BackupMetadata(
     cluster="prod-1",
     taken_at_utc="2026-11-22T03:10:07Z",
     host="master-1",
@@ -111,7 +112,7 @@ RECOVERY = RecoveryPlan((RecoveryItem(ObjectKey("pods", "shop", "cart"), Recover
 RECORDS = {"master-1": (ActionRecord("claim.take", 1, ActionState.ENDED, 0),)}
 CLAIM = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, builders.MADE_AT_UTC, 75)
 API = ApiRehearsal(version="v1.34.3", ready_s=4.0, resources=58, objects=128, faults=(), unread=())
-ANSWER = HashKv.model_validate({"header": {"revision": builders.REVISION}, "hash": 7, "compact_revision": -1})
+HASH_KV = HashKv.model_validate({"header": {"revision": builders.REVISION}, "hash": 7, "compact_revision": -1})
 
 
 def inspection() -> Inspection:
@@ -126,12 +127,14 @@ def inspection() -> Inspection:
         roles=0,
         leases=0,
     )
-    return Inspection(path="a.db", snapshot=FACTS.snapshot, details=details, contents=ContentsReader().result())
+    return Inspection(path="a.db", snapshot=METADATA.snapshot, details=details, contents=ContentsReader().result())
 
 
 SAMPLES: dict[str, BaseModel] = {
-    "backup": backup_json("a.db", FACTS, ("b",), {}, ConsistencyResult(5, ("master-1",), {"master-2": "HashKV 1"}, ())),
-    "backup-facts": FACTS,
+    "backup": backup_json(
+        "a.db", METADATA, ("b",), {}, ConsistencyResult(5, ("master-1",), {"master-2": "HashKV 1"}, ())
+    ),
+    "backup-facts": METADATA,
     "backup-list": backup_list_json("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)),
     "backup-status": backup_status_json((STATUS,), {"master-2": "timeout"}),
     "check": check_json((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)),
@@ -141,12 +144,16 @@ SAMPLES: dict[str, BaseModel] = {
     "plan": plan_json(PLAN, CHANGES),
     "put-back": put_back_json({"master-1": {"/etc/kubernetes/admin.conf": FileState.MISSING}}, ("master-2",)),
     "recovery": recovery_json("a.db", "prod-1", RECOVERY, RecoveryOutcome({})),
-    "rehearsal": rehearsal_json("a.db", Rehearsal(FACTS.snapshot, ANSWER, "3.5.21", 1.04, 2.0, API)),
+    "rehearsal": rehearsal_json("a.db", Rehearsal(METADATA.snapshot, HASH_KV, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
     "result": result_json(PLAN, RunResult(proof=Proof("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()),
     "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, commands=("rollback",)),), {"r0": "why"}), ("master-2",)),
     "salvage": salvage_json(
-        "a.db", FACTS, (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),), {}, {"master-2": "timed out"}
+        "a.db",
+        METADATA,
+        (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),),
+        {},
+        {"master-2": "timed out"},
     ),
     "saved-plan": PLAN,
     "schedule": schedule_json(("master-1: + a line",)),
@@ -157,7 +164,7 @@ SAMPLES: dict[str, BaseModel] = {
     "status": status_json(
         PLAN, RECORDS, {"master-1": CLAIM}, StatusSummary("STOPPED"), ({"kind": "torn", "line": 31},)
     ),
-    "verification": verification_json(VERDICT),
+    "verification": verification_json(VERIFICATION),
 }
 
 
@@ -166,7 +173,7 @@ def test_every_schema_has_a_sample_here() -> None:
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-def test_document_fits_its_schema(name: str) -> None:
+def test_document_matches_its_schema(name: str) -> None:
     document = json.loads(SAMPLES[name].model_dump_json())
     assert_matches_schema(name, document)
     if "kind" in document and name != "saved-plan":
@@ -176,7 +183,7 @@ def test_document_fits_its_schema(name: str) -> None:
 
 
 @pytest.mark.parametrize("count", [1, 3, 5])
-def test_golden_plans_fit_their_schema(count: int) -> None:
+def test_golden_plans_match_their_schema(count: int) -> None:
     assert_matches_schema("saved-plan", json.loads(canonical_json(golden_plan(count))))
 
 
@@ -184,21 +191,21 @@ def test_golden_plans_fit_their_schema(count: int) -> None:
 def test_hashes_are_text_everywhere(name: str) -> None:
     def hashes(value: Any) -> list[object]:
         if isinstance(value, dict):
-            return [it for key, it in value.items() if key == "hash_kv"] + [
-                it for inner in value.values() for it in hashes(inner)
+            return [item for key, item in value.items() if key == "hash_kv"] + [
+                item for inner in value.values() for item in hashes(inner)
             ]
-        return [it for inner in value for it in hashes(inner)] if isinstance(value, list) else []
+        return [item for inner in value for item in hashes(inner)] if isinstance(value, list) else []
 
-    found = hashes(json.loads(SAMPLES[name].model_dump_json()))
-    assert [it for it in found if it is not None and not isinstance(it, str)] == []
+    values = hashes(json.loads(SAMPLES[name].model_dump_json()))
+    assert [item for item in values if item is not None and not isinstance(item, str)] == []
 
 
 @pytest.mark.parametrize("path", SOURCES, ids=lambda path: path.stem)
-def test_commands_print_documents_by_one_function(path: Path) -> None:
-    """`print_json` takes a `Document` alone, and each has a schema: types hold that. No command may go around it."""
+def test_commands_print_json_only_through_print_json(path: Path) -> None:
+    """`print_json` accepts only a `Document`, and every `Document` has a schema, so no command may bypass it."""
     tree = ast.parse(path.read_text(encoding="utf-8"))
     dumped = [node.lineno for node in ast.walk(tree) if isinstance(node, ast.Call) and _dumps(node)]
-    assert dumped == [] or path.stem == "exit" or (path.stem == "objects" and len(dumped) == 1)  # an object of yours
+    assert dumped == [] or path.stem == "exit" or (path.stem == "objects" and len(dumped) == 1)  # a Kubernetes object
 
 
 def _dumps(call: ast.Call) -> bool:

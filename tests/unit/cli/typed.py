@@ -1,4 +1,4 @@
-"""The commands of the program, as Typer has them, and as an operator types them."""
+"""Enumerate the CLI's commands and their required arguments."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from orchestrator.cli.main import load_all_commands
 
 
 def commands(command: Any = None, path: tuple[str, ...] = ()) -> Iterator[tuple[list[str], Any]]:
-    """The words that name each command that does something, with the command."""
+    """Yield the path and the command object of every runnable command."""
     command = command or load_all_commands()
-    below = getattr(command, "commands", {})
-    if path and (not below or command.invoke_without_command):
+    children = getattr(command, "commands", {})
+    if path and (not children or command.invoke_without_command):
         yield list(path), command
-    for name, child in below.items():
+    for name, child in children.items():
         yield from commands(child, (*path, name))
 
 
@@ -23,7 +23,7 @@ def takes(command: Any, option: str) -> bool:
 
 
 def needed(path: list[str], file: str) -> list[str]:
-    """What the command needs besides its name, with this file wherever it reads one."""
+    """Return the required arguments of a command, with ``file`` for every file argument."""
     words = {
         "init": ["-o", f"{file}.new", "--snapshot", file, "master-1"],
         "apply": [file],

@@ -1,4 +1,4 @@
-"""The facts of a kubeadm master."""
+"""Build the host facts of a kubeadm master."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ MANIFEST = Path(__file__).parents[2] / "e2e/lab/kubeadm/etcd.yaml"
 RUNNING = "Id=kubelet.service\nLoadState=loaded\nActiveState=active\n"
 
 
-def manifest(**changed: str) -> str:
-    values = {"ADDRESS": "10.30.0.12", "HOST": "cp-2", "STATE": "existing", "DATA": "/var/lib/etcd"} | changed
+def manifest(**overrides: str) -> str:
+    values = {"ADDRESS": "10.30.0.12", "HOST": "cp-2", "STATE": "existing", "DATA": "/var/lib/etcd"} | overrides
     values.setdefault("INITIAL_CLUSTER", "cp-1=https://10.30.0.11:2380,cp-2=https://10.30.0.12:2380")
     text = MANIFEST.read_text()
     for name, value in values.items():
@@ -28,10 +28,12 @@ def host() -> Host:
     return Host(name="cp-2", role=Role.MASTER, address="10.30.0.12", node="cp-2")
 
 
-REST = {f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")}
+CONTROL_PLANE_MANIFESTS = {
+    f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+}
 
 
-def read(files: dict[str, str] | None = None, units: str = RUNNING, **more: str) -> HostFacts:
-    """A master with kubeadm's manifests, some of them changed or added."""
-    facts = pod_facts({"etcd.yaml": manifest()} | REST | (files or {}))
-    return KUBEADM.read_host(host(), facts | {"units": units} | more, 0.0)
+def read(files: dict[str, str] | None = None, units: str = RUNNING, **extra_facts: str) -> HostFacts:
+    """Return the facts of a master with kubeadm's manifests. ``files`` replaces or adds manifests."""
+    facts = pod_facts({"etcd.yaml": manifest()} | CONTROL_PLANE_MANIFESTS | (files or {}))
+    return KUBEADM.read_host(host(), facts | {"units": units} | extra_facts, 0.0)

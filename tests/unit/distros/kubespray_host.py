@@ -1,4 +1,4 @@
-"""The facts of a master that kubespray has set up."""
+"""Build the host facts of a master that kubespray has set up."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ ETCD_PEER_TRUSTED_CA_FILE={SSL}/ca.pem
 ETCD_PEER_CERT_FILE={SSL}/member-node1.pem
 ETCD_PEER_KEY_FILE={SSL}/member-node1-key.pem
 """
-"""What kubespray writes to /etc/etcd.env."""
+"""The content that kubespray writes to /etc/etcd.env."""
 
 
 WRAPPER = f"""#!/bin/bash
@@ -49,23 +49,26 @@ WRAPPER = f"""#!/bin/bash
   /usr/local/bin/etcd \\
   "$@"
 """
-"""What kubespray's type `docker` installs as /usr/local/bin/etcd."""
+"""The script that kubespray's deployment type `docker` installs as /usr/local/bin/etcd."""
 
 
 CONTROL = {f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")}
 
 
 def unit(*words: str) -> str:
-    """What busctl prints for a unit that starts this, with kubespray's environment file."""
+    """Return busctl's output for a unit with this command line and kubespray's environment file."""
     argv = " ".join(f'"{word}"' for word in words)
     start = f'a(sasbttttuii) 1 "{words[0]}" {len(words)} {argv} false 1795 12 0 0 4711 0 0'
     return "\n".join((start, "as 0", 'a(sb) 1 "/etc/etcd.env" true', 's "root"', 's ""', 's ""'))
 
 
 def read(
-    role: Role = Role.MASTER, units: tuple[str, ...] = ("etcd", "kubelet"), files: dict[str, str] = CONTROL, **more: str
+    role: Role = Role.MASTER,
+    units: tuple[str, ...] = ("etcd", "kubelet"),
+    files: dict[str, str] = CONTROL,
+    **extra_facts: str,
 ) -> HostFacts:
     host = Host(name="node1", role=role, address="10.50.0.11", node="node1")
     states = "\n\n".join(f"Id={name}.service\nLoadState=loaded\nActiveState=active" for name in units)
     unit_facts = {"etcd_unit": unit("/usr/local/bin/etcd"), "etcd_environment_1": ENV, "units": states}
-    return KUBEADM.read_host(host, pod_facts(files) | unit_facts | more, 0.0)
+    return KUBEADM.read_host(host, pod_facts(files) | unit_facts | extra_facts, 0.0)

@@ -1,4 +1,4 @@
-"""The facts of a Kublr master."""
+"""Build the host facts of a Kublr master."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A small text of a host never becomes a large one on the laptop."""
+"""A small YAML document from a host cannot expand into a large one on the laptop."""
 
 from __future__ import annotations
 
@@ -10,13 +10,17 @@ from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.pod import parse_pod
 
 LAYERS = 12
-REPEATED = "a0: &a0 [x]\n" + "".join(f"a{at}: &a{at} [{', '.join([f'*a{at - 1}'] * 9)}]\n" for at in range(1, LAYERS))
+REPEATED = "a0: &a0 [x]\n" + "".join(
+    f"a{index}: &a{index} [{', '.join([f'*a{index - 1}'] * 9)}]\n" for index in range(1, LAYERS)
+)
 """31 billion values in 600 characters."""
-MERGED = "a0: &a0 {x: 1}\n" + "".join(f"a{at}: &a{at} {{<<: [*a{at - 1}, *a{at - 1}]}}\n" for at in range(1, 40))
+MERGED = "a0: &a0 {x: 1}\n" + "".join(
+    f"a{index}: &a{index} {{<<: [*a{index - 1}, *a{index - 1}]}}\n" for index in range(1, 40)
+)
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "reason"),
     [
         (REPEATED, "anchors repeat too much"),
         ("&a [*a]", "anchors repeat too much"),
@@ -29,25 +33,25 @@ MERGED = "a0: &a0 {x: 1}\n" + "".join(f"a{at}: &a{at} {{<<: [*a{at - 1}, *a{at -
     ],
     ids=["repeated", "endless", "deep", "date", "number", "damaged", "merged", "tag"],
 )
-def test_what_cannot_be_read_is_a_value_error(text: str, why: str) -> None:
-    with pytest.raises(ValueError, match=why):
+def test_unreadable_yaml_raises_value_error(text: str, reason: str) -> None:
+    with pytest.raises(ValueError, match=reason):
         list(read_documents(text))
 
 
-def test_anchors_of_people_are_read() -> None:
+def test_ordinary_anchors_are_accepted() -> None:
     assert list(read_documents("a: &a [1]\nb: *a\n---\nc: 2\n")) == [{"a": [1], "b": [1]}, {"c": 2}]
 
 
-def test_variables_that_double_each_other_stay_small() -> None:
-    doubling = "".join(f"    - {{name: v{at}, value: $(v{at - 1})$(v{at - 1})}}\n" for at in range(1, 60))
+def test_exponential_variable_expansion_is_bounded() -> None:
+    doubling = "".join(f"    - {{name: v{index}, value: $(v{index - 1})$(v{index - 1})}}\n" for index in range(1, 60))
     text = f"kind: Pod\nspec:\n  containers:\n  - name: etcd\n    env:\n    - {{name: v0, value: xxxx}}\n{doubling}"
     variables = parse_pod(text, "etcd.yaml").containers[0].environment
     assert variables["v3"] == "x" * 32
     assert sum(map(len, variables.values())) < 1 << 20
 
 
-def test_containers_share_what_their_pod_sets() -> None:
-    context = ", ".join(f"k{at}: 1" for at in range(2000))
+def test_pod_security_context_is_not_copied_per_container() -> None:
+    context = ", ".join(f"k{index}: 1" for index in range(2000))
     tracemalloc.start()
     try:
         parse_pod(f"kind: Pod\nspec: {{securityContext: {{{context}}}, containers: [{'{},' * 500}]}}", "etcd.yaml")
@@ -56,5 +60,5 @@ def test_containers_share_what_their_pod_sets() -> None:
         tracemalloc.stop()
 
 
-def test_a_list_is_no_text() -> None:
+def test_list_in_place_of_string_is_ignored() -> None:
     assert parse_pod("kind: Pod\nspec: {containers: [{image: [a]}]}", "etcd.yaml").containers[0].image == ""

@@ -1,4 +1,4 @@
-"""kubeadm: from its manifests to what the planner sees, and from intent to moves of manifests."""
+"""kubeadm: reading its manifests, and the steps that move them."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from orchestrator.distros import KUBEADM
 from tests.support import builders
 from tests.support.builders import LAPTOP, RUN, altered, snapshot_facts
 from tests.unit.distros.kubeadm_host import manifest, read
-from tests.unit.distros.pods import FOLDER
+from tests.unit.distros.pods import MANIFEST_DIR
 
 PKI = "/etc/kubernetes/pki/etcd"
 
 
-def test_a_member_as_kubeadm_writes_it() -> None:
+def test_kubeadm_manifest_is_parsed() -> None:
     assert read().member.config == EtcdConfig(
         client_ports=frozenset({2379}),
         member="cp-2",
@@ -51,7 +51,7 @@ def test_a_member_as_kubeadm_writes_it() -> None:
     assert read().faults == ()
 
 
-def test_a_member_with_an_owner_and_a_log_of_its_own() -> None:
+def test_owner_and_separate_wal_directory_are_parsed() -> None:
     text = manifest().replace("--snapshot-count=10000", "--wal-dir=/var/lib/etcd/log")
     text = text.replace(
         "  hostNetwork: true\n", "  hostNetwork: true\n  securityContext: {runAsUser: 998, runAsGroup: 997}\n"
@@ -61,65 +61,68 @@ def test_a_member_with_an_owner_and_a_log_of_its_own() -> None:
     assert (etcd.owner, etcd.wal_dir) == ("998:997", "/var/lib/etcd/log")
 
 
-def test_what_cannot_be_restored_is_told() -> None:
+def test_missing_kubelet_or_etcd_is_reported() -> None:
     (fault,) = read(units="").faults
     assert "no unit kubelet.service" in fault.what
     ignored, missing = read({"etcd.yaml": "kind: Pod"}).faults
     assert (ignored.name, missing.what) == (
         "static-pod-ignored",
-        f"no file in {FOLDER} runs etcd, and there is no unit etcd.service",
+        f"no file in {MANIFEST_DIR} runs etcd, and there is no unit etcd.service",
     )
 
 
-def planned(*, checks_peers: bool = True) -> RestorePlanner:
-    cluster, views = builders.inventory(), builders.masters(quorum=True)
-    etcd = views["master-2"].member.config
+def make_planner(*, checks_peers: bool = True) -> RestorePlanner:
+    cluster, facts_by_host = builders.inventory(), builders.masters(quorum=True)
+    etcd = facts_by_host["master-2"].member.config
     assert etcd
-    views["master-2"] = altered(views["master-2"], config=replace(etcd, checks_peers=checks_peers))
+    facts_by_host["master-2"] = altered(facts_by_host["master-2"], config=replace(etcd, checks_peers=checks_peers))
     tool = RestoreTool(ToolLocation.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
-    views = {
-        name: altered(view, tools=(tool,), units={"kublr-kubelet.service": "active"}) for name, view in views.items()
+    facts_by_host = {
+        name: altered(facts, tools=(tool,), units={"kublr-kubelet.service": "active"})
+        for name, facts in facts_by_host.items()
     }
-    way = make_strategy("manual", snapshot_facts(), build_masters(cluster, views, RUN), KUBEADM, RUN)
-    return RestorePlanner(cluster, views, KUBEADM, way, RUN, LAPTOP)
+    strategy = make_strategy("manual", snapshot_facts(), build_masters(cluster, facts_by_host, RUN), KUBEADM, RUN)
+    return RestorePlanner(cluster, facts_by_host, KUBEADM, strategy, RUN, LAPTOP)
 
 
-def moves(steps: tuple[Step, ...]) -> list[tuple[str, tuple[str, ...]]]:
-    """What is moved on the first master, and by which step."""
-    acts = [(step.name, step.act) for step in steps if step.host == "master-1" and isinstance(step.act, Script)]
-    return [(name, tuple(act.values["files"])) for name, act in acts if "files" in act.values]
+def moved_manifests(steps: tuple[Step, ...]) -> list[tuple[str, tuple[str, ...]]]:
+    """Return the manifests that each step moves on the first master."""
+    actions = [(step.name, step.act) for step in steps if step.host == "master-1" and isinstance(step.act, Script)]
+    return [(name, tuple(action.values["files"])) for name, action in actions if "files" in action.values]
 
 
-def test_pods_go_together_and_come_back_tier_by_tier() -> None:
-    phases = {phase.name: phase for phase in planned().phases()}
+def test_pods_stop_together_and_start_tier_by_tier() -> None:
+    phases = {phase.name: phase for phase in make_planner().phases()}
     controllers = ("kube-controller-manager.yaml", "kube-scheduler.yaml")
-    assert moves(phases[PhaseName.STOP].steps) == [("stop.pods", (*controllers, "kube-apiserver.yaml"))]
-    assert moves(phases[PhaseName.DOWN].steps) == [("down.pods", ("etcd.yaml",))]
-    assert moves(phases[PhaseName.START].steps) == [("start.admit", ("etcd.yaml",))]
-    assert moves(phases[PhaseName.API].steps) == [
+    assert moved_manifests(phases[PhaseName.STOP].steps) == [("stop.pods", (*controllers, "kube-apiserver.yaml"))]
+    assert moved_manifests(phases[PhaseName.DOWN].steps) == [("down.pods", ("etcd.yaml",))]
+    assert moved_manifests(phases[PhaseName.START].steps) == [("start.admit", ("etcd.yaml",))]
+    assert moved_manifests(phases[PhaseName.API].steps) == [
         ("api.start", ("kube-apiserver.yaml",)),
         ("api.controllers", controllers),
     ]
-    assert moves(phases[PhaseName.RELEASE].steps) == [], "a failed worker must not keep anything down"
+    assert moved_manifests(phases[PhaseName.RELEASE].steps) == [], "a failed worker must not keep anything down"
     stop, down = (
         [step.name for step in phases[name].steps if step.host == "master-1"]
         for name in (PhaseName.STOP, PhaseName.DOWN)
     )
     assert stop == ["stop.hold", "stop.pods", "stop.processes"]
-    ended = ["down.last", "down.pods", "down.processes", "down.unit.kublr-kubelet"]
-    assert down == ended, "kubelet ends the containers before it is stopped"
+    expected = ["down.last", "down.pods", "down.processes", "down.unit.kublr-kubelet"]
+    assert down == expected, "kubelet stops the containers before it is stopped"
 
 
-def test_no_look_waits_for_etcd_while_its_manifest_is_away() -> None:
-    """After a pause each master is asked before its turn, and that is outage."""
-    (start,) = (phase for phase in planned().phases() if phase.name is PhaseName.START)
-    calls = [look.call for step in start.steps if step.done_if for look in step.done_if.looks]
+def test_no_probe_waits_for_etcd_while_its_manifest_is_moved_away() -> None:
+    """After a pause, each master is probed before its turn, so any wait would lengthen the outage."""
+    (start,) = (phase for phase in make_planner().phases() if phase.name is PhaseName.START)
+    calls = [query.call for step in start.steps if step.done_if for query in step.done_if.looks]
     assert {Path(str(call.values["starts"])).name for call in calls if isinstance(call, Script)} == {"start.admit"}
 
 
 @pytest.mark.parametrize(("checks_peers", "order"), [(True, Order.STAGGERED), (False, Order.PARALLEL)])
-def test_members_start_one_after_the_other_if_one_checks_its_peers(checks_peers: bool, order: Order) -> None:
-    assert {phase.name: phase.order for phase in planned(checks_peers=checks_peers).phases()}[PhaseName.START] is order
+def test_start_is_staggered_if_any_member_checks_its_peers(checks_peers: bool, order: Order) -> None:
+    assert {phase.name: phase.order for phase in make_planner(checks_peers=checks_peers).phases()}[
+        PhaseName.START
+    ] is order
 
 
 @pytest.mark.parametrize(
@@ -134,7 +137,7 @@ def test_members_start_one_after_the_other_if_one_checks_its_peers(checks_peers:
         ("--log-level=warn", False),
     ],
 )
-def test_check_at_the_start_is_read_from_flag_or_gate(flags: str, checks_peers: bool) -> None:
+def test_initial_corrupt_check_is_read_from_flag_or_feature_gate(flags: str, checks_peers: bool) -> None:
     text = manifest().replace("--experimental-initial-corrupt-check=true", "\n    - ".join(flags.split()))
     etcd = read({"etcd.yaml": text}).member.config
     assert etcd

@@ -1,4 +1,4 @@
-"""etcd's configuration out of the manifests of static pods."""
+"""Reading etcd's configuration from static pod manifests."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ ENV = {
 
 
 def pod(env: dict[str, str] | None = None, args: list[str] | None = None, **spec: Any) -> str:
-    """A manifest of one etcd container: ``ENV`` with ``env`` over it, and ``args``."""
+    """Return a manifest with one etcd container. ``env`` overrides the variables in ``ENV``."""
     container = {
         "name": "etcd",
         "image": "etcd:3.5.1",
@@ -56,13 +56,13 @@ def parse(text: str) -> EtcdConfig:
 
 
 def edited(change: Any) -> str:
-    """The ordinary manifest after ``change`` was let loose on its spec."""
+    """Return the default manifest after applying ``change`` to its spec."""
     document = yaml.safe_load(pod())
     change(document["spec"])
     return yaml.safe_dump(document)
 
 
-def test_the_environment() -> None:
+def test_config_is_read_from_environment() -> None:
     etcd = parse(pod())
     assert (etcd.member, etcd.token, etcd.image) == ("etcd0", "etcd-cluster", "etcd:3.5.1")
     assert etcd.initial_cluster == {
@@ -77,11 +77,11 @@ def test_the_environment() -> None:
     ("value", "quota"),
     [("", DEFAULT_QUOTA_BYTES), ("0", DEFAULT_QUOTA_BYTES), ("8589934592", 8 << 30), ("-1", NO_QUOTA_BYTES)],
 )
-def test_quota_of_the_database(value: str, quota: int) -> None:
+def test_backend_quota_is_parsed(value: str, quota: int) -> None:
     assert parse(pod({"ETCD_QUOTA_BACKEND_BYTES": value})).quota_bytes == quota
 
 
-def test_new_cluster_that_is_forced_at_every_start() -> None:
+def test_force_new_cluster_is_detected() -> None:
     assert parse(pod({"ETCD_FORCE_NEW_CLUSTER": "true"})).forces_new_cluster
     assert parse(pod(args=["--force-new-cluster"])).forces_new_cluster
     assert not parse(pod(args=["--force-new-cluster=false"])).forces_new_cluster
@@ -90,16 +90,16 @@ def test_new_cluster_that_is_forced_at_every_start() -> None:
 @pytest.mark.parametrize(
     "args", [["--name=etcd7"], ["--name", "etcd7"], ["-name", "etcd7"], ["--name=x", "--name=etcd7"]]
 )
-def test_an_argument_wins_over_the_environment(args: list[str]) -> None:
+def test_flag_overrides_environment(args: list[str]) -> None:
     assert parse(pod(args=args)).member == "etcd7"
 
 
-def test_a_value_may_hold_an_equals_sign() -> None:
+def test_flag_value_may_contain_equals_sign() -> None:
     cluster = "--initial-cluster=etcd0=https://a:2380,etcd9=https://b:2380"
     assert parse(pod(args=[cluster])).initial_cluster == {"etcd0": "https://a:2380", "etcd9": "https://b:2380"}
 
 
-def test_arguments_may_stand_in_args_as_well() -> None:
+def test_flags_are_read_from_args() -> None:
     text = edited(lambda spec: spec["containers"][0].update(args=["--initial-cluster-token=t7"]))
     assert parse(text).token == "t7"
 
@@ -107,7 +107,7 @@ def test_arguments_may_stand_in_args_as_well() -> None:
 def test_certificates_are_mapped_through_the_mounts() -> None:
     pki = "/etc/kubernetes/pki/etcd"
     assert parse(pod()).peer_tls == Tls(f"{pki}/ca.crt", f"{pki}/peer.crt", f"{pki}/peer.key")
-    # The longest mount wins; a folder that only begins alike is no mount; a path outside all mounts stays.
+    # The longest mount wins, mounts match whole path components, and a path outside all mounts is unchanged.
     env = {
         "ETCD_PEER_TRUSTED_CA_FILE": "/certs/etcd/more/ca.crt",
         "ETCD_PEER_CERT_FILE": "/certs-old/peer.crt",
@@ -116,24 +116,24 @@ def test_certificates_are_mapped_through_the_mounts() -> None:
     assert parse(pod(env)).peer_tls == Tls("/more/ca.crt", "/certs-old/peer.crt", "/elsewhere/peer.key")
 
 
-def test_the_inventorys_own_folder_of_certificates() -> None:
+def test_inventory_overrides_certificate_directory() -> None:
     etcd = parse_manifest(pod(), path=PATH, certificates="/pki")
     assert etcd.peer_tls == Tls("/pki/ca.crt", "/pki/peer.crt", "/pki/peer.key")
-    assert etcd.client_tls == Tls("", "", "")  # none is declared, none is made up
+    assert etcd.client_tls == Tls("", "", "")  # no client certificates are declared
 
 
-def test_a_data_folder_below_the_volume() -> None:
+def test_data_directory_may_be_below_volume_root() -> None:
     etcd = parse(pod({"ETCD_DATA_DIR": "/var/lib/etcd/default.etcd"}))
     assert etcd.data == "/mnt/master-pd/etcd"
     assert etcd.member_path == "/mnt/master-pd/etcd/default.etcd/member"
 
 
-def test_a_part_of_a_volume() -> None:
+def test_sub_path_is_applied() -> None:
     text = edited(lambda spec: spec["containers"][0]["volumeMounts"][0].update(subPath="v3"))
     assert parse(text).member_path == "/mnt/master-pd/etcd/v3/member"
 
 
-def test_paths_may_be_written_in_several_ways() -> None:
+def test_paths_are_expanded_and_normalised() -> None:
     def rewrite(spec: Any) -> None:
         container = spec["containers"][0]
         container["volumeMounts"][0].update(mountPath="/var/lib/etcd/", subPathExpr="$(PLACE)/")
@@ -149,17 +149,19 @@ def test_paths_may_be_written_in_several_ways() -> None:
     assert (etcd.member_path, etcd.token) == ("/mnt/master-pd/etcd/etcd0-data/member", "etcd0-$")
 
 
-def test_a_pod_whose_script_chooses_the_folder() -> None:
-    """The vendor's contract names only the volume `data`. What is on it decides."""
+def test_member_directory_is_searched_when_data_dir_is_unset() -> None:
+    """Kublr only guarantees a volume named `data`, so the member directory is searched for on that volume."""
     text = pod({"ETCD_DATA_DIR": ""})
     assert (parse(text).member_path, parse(text).seeks_member) == ("/mnt/master-pd/etcd/member", True)
-    own = parse_manifest(text, path=PATH, data="/data/etcd")
-    assert (own.member_path, own.seeks_member) == ("/data/etcd/member", False), "the inventory has the last word"
+    overridden = parse_manifest(text, path=PATH, data="/data/etcd")
+    assert (overridden.member_path, overridden.seeks_member) == ("/data/etcd/member", False), (
+        "the inventory takes precedence"
+    )
     with pytest.raises(ManifestError, match="etcd's --data-dir=/etcd0"):
         parse_manifest(text, path=PATH, volume=None)
 
 
-def test_the_inventorys_own_data_volume() -> None:
+def test_inventory_overrides_data_volume() -> None:
     etcd = parse_manifest(pod(), path=PATH, data="/data/etcd")
     assert (etcd.data, etcd.member_path) == ("/data/etcd", "/data/etcd/member")
 
@@ -176,57 +178,57 @@ def test_the_inventorys_own_data_volume() -> None:
         ("https://[fd00::11]:2380", "fd00::11"),
     ],
 )
-def test_where_the_member_listens(urls: str, address: str) -> None:
+def test_peer_listen_address_is_parsed(urls: str, address: str) -> None:
     assert parse(pod({"ETCD_LISTEN_PEER_URLS": urls})).address == address
 
 
-def test_peers_clients_and_http_have_addresses_of_their_own() -> None:
+def test_peer_client_and_http_addresses_are_separate() -> None:
     etcd = parse(
         pod({"ETCD_LISTEN_PEER_URLS": "https://0.0.0.0:2380", "ETCD_LISTEN_CLIENT_URLS": "https://10.20.0.11:2379"})
     )
     assert (etcd.address, etcd.client_address, etcd.http_url) == ("127.0.0.1", "10.20.0.11", "")
     etcd = parse(pod({"ETCD_LISTEN_CLIENT_HTTP_URLS": "http://127.0.0.1:2382"}))
     assert (etcd.client_address, etcd.http_url) == ("127.0.0.1", "http://127.0.0.1:2382")
-    asked = client_values(etcd)
-    assert (asked["client_url"], asked["client_address"]) == ("http://127.0.0.1:2382", "127.0.0.1")
+    values = client_values(etcd)
+    assert (values["client_url"], values["client_address"]) == ("http://127.0.0.1:2382", "127.0.0.1")
 
 
-def test_peers_with_ipv6_addresses() -> None:
+def test_ipv6_peer_urls_are_parsed() -> None:
     url = "https://[fd00::11]:2380"
     etcd = parse(pod({"ETCD_INITIAL_ADVERTISE_PEER_URLS": url, "ETCD_INITIAL_CLUSTER": f"etcd0={url}"}))
     assert etcd.peer_url == url
     assert etcd.initial_cluster == {"etcd0": url}
 
 
-def test_names_that_the_pod_knows_by_itself() -> None:
+def test_host_aliases_are_parsed() -> None:
     aliases = [{"ip": "10.20.0.11", "hostnames": ["a", "b"]}, {"ip": "10.20.0.12", "hostnames": ["c"]}, {"ip": "::1"}]
     assert parse(pod(hostAliases=aliases)).aliases == {"a": "10.20.0.11", "b": "10.20.0.11", "c": "10.20.0.12"}
     assert parse(pod(hostAliases=None)).aliases == {}
 
 
-def test_of_several_containers_the_one_named_etcd() -> None:
+def test_container_named_etcd_is_chosen() -> None:
     text = edited(lambda spec: spec["containers"].insert(0, {"name": "metrics", "args": ["--name=wrong"]}))
     assert parse(text).member == "etcd0"
 
 
-def test_of_several_client_urls_the_first() -> None:
+def test_first_client_url_is_chosen() -> None:
     urls = "https://10.20.0.11:2379,https://127.0.0.1:2379"
     assert parse(pod({"ETCD_ADVERTISE_CLIENT_URLS": urls})).client_url == "https://10.20.0.11:2379"
 
 
-def from_elsewhere(spec: Any) -> None:
+def use_value_from(spec: Any) -> None:
     spec["containers"][0]["env"][0] = {"name": "ETCD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("a: [", "is not YAML"),
         ("- 1\n", "is not a pod"),
         ("kind: Pod\n", "is not a pod"),
         (edited(lambda spec: spec.update(containers=[])), "exactly one container"),
         (edited(lambda spec: spec["containers"].append(spec["containers"][0])), "exactly one container"),
-        (edited(from_elsewhere), "etcd's --name is \\$\\(ETCD_NAME\\), set by `valueFrom`"),
+        (edited(use_value_from), "etcd's --name is \\$\\(ETCD_NAME\\), set by `valueFrom`"),
         (edited(lambda spec: spec["containers"][0].update(volumeMounts=[])), "is in no volume with a `hostPath`"),
         (edited(lambda spec: spec.update(volumes=[])), "no volume named `data`"),
         (edited(lambda spec: spec["volumes"][0].update(hostPath=None)), "no volume named `data`"),
@@ -235,23 +237,23 @@ def from_elsewhere(spec: Any) -> None:
         (pod({"ETCD_INITIAL_CLUSTER": "etcd0"}), "is not NAME=URL"),
     ],
 )
-def test_what_cannot_be_understood_is_said(text: str, said: str) -> None:
-    with pytest.raises(ManifestError, match=said) as raised:
+def test_invalid_manifest_error_names_file_and_cause(text: str, message: str) -> None:
+    with pytest.raises(ManifestError, match=message) as raised:
         parse(text)
     assert str(raised.value).startswith(PATH)
 
 
-def test_a_log_that_is_kept_apart() -> None:
+def test_separate_wal_directory_is_parsed() -> None:
     assert parse(pod()).wal_dir == ""
     assert parse(pod(args=["--wal-dir=/certs/etcd/more/wal"])).wal_dir == "/more/wal"
-    assert parse(pod(args=["--wal-dir=/var/lib/etcd/member/wal/"])).wal_dir == "", "where it lies anyway"
+    assert parse(pod(args=["--wal-dir=/var/lib/etcd/member/wal/"])).wal_dir == "", "the default location"
 
 
-# --- The API server's ------------------------------------------------------------------------------------
+# --- API server ------------------------------------------------------------------------------------------
 
 
 def api_pod(*words: str) -> str:
-    """An API server's manifest; its folder of certificates lies elsewhere on the host."""
+    """Return an API server manifest whose certificate directory has a different path on the host."""
     container = {
         "name": "kube-apiserver",
         "command": ["kube-apiserver", *words],
@@ -266,7 +268,7 @@ def api(text: str) -> ApiServerFacts:
     return read_api(read_pods(host(), pod_facts({"any.name": text}))[0])
 
 
-def test_what_api_servers_must_share() -> None:
+def test_api_server_flags_are_parsed() -> None:
     text = api_pod(
         "--client-ca-file=/certs/ca.crt",
         "--service-account-key-file=/certs/sa.pub",
@@ -289,5 +291,5 @@ def test_what_api_servers_must_share() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "no: pod", "{", "kind: Pod\nspec: {containers: [{name: haproxy}]}"])
-def test_a_file_without_an_api_server(text: str) -> None:
+def test_other_manifest_is_not_an_api_server(text: str) -> None:
     assert api(text) == ApiServerFacts(is_installed=False)

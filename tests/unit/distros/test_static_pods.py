@@ -1,4 +1,4 @@
-"""Which files kubelet runs, which parts they are, and what is wrong among them."""
+"""Identifying the control plane components among static pods, and reporting conflicts between them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod, manifest_names
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.static_pods import read_pods
-from tests.unit.distros.pods import FOLDER, part, pod_facts
+from tests.unit.distros.pods import MANIFEST_DIR, part, pod_facts
 from tests.unit.distros.recordings import host
 
 
@@ -24,7 +24,7 @@ HAPROXY = part("haproxy", "-f", "/etc/haproxy/kube-apiserver.cfg", "--secure-por
 
 
 @pytest.mark.parametrize(
-    ("text", "found"),
+    ("text", "component"),
     [
         (part("kube-apiserver"), ControlPlaneComponent.API_SERVER),
         (part("/usr/local/bin/kube-scheduler"), ControlPlaneComponent.SCHEDULER),
@@ -55,18 +55,18 @@ HAPROXY = part("haproxy", "-f", "/etc/haproxy/kube-apiserver.cfg", "--secure-por
         (container("name: kms}, {name: a, command: [kube-apiserver]"), ControlPlaneComponent.API_SERVER),
     ],
 )
-def test_a_part_is_known_by_what_its_container_starts(text: str, found: ControlPlaneComponent | None) -> None:
+def test_component_is_identified_by_container_command(text: str, component: ControlPlaneComponent | None) -> None:
     parts, findings = read({"any.name~": text})
-    assert (parts, findings) == ({"any.name~": found}, ())
+    assert (parts, findings) == ({"any.name~": component}, ())
 
 
-def test_flags_and_ports_of_a_pod() -> None:
+def test_pod_flags_and_ports_are_parsed() -> None:
     text = part("kube-apiserver", "--client-ca-file=/pki/ca.crt", more="\n    ports: [{containerPort: 6443}]")
     text += "    volumeMounts: [{name: a, mountPath: /pki/}]\n  volumes: [{name: a, hostPath: {path: /etc/pki}}]\n"
     (pod,), _ = read_pods(host(), pod_facts({"a": text}))
     flags = (("client-ca-file", "/etc/pki/ca.crt"),)
     assert pod == StaticPod(
-        f"{FOLDER}/a",
+        f"{MANIFEST_DIR}/a",
         ControlPlaneComponent.API_SERVER,
         "kube-apiserver",
         "kube-system",
@@ -77,53 +77,60 @@ def test_flags_and_ports_of_a_pod() -> None:
     )
 
 
-def test_a_copy_is_found_and_moved_with_the_rest() -> None:
+def test_duplicate_manifest_is_reported_and_moved_too() -> None:
     scheduler = part("kube-scheduler")
-    pods, (twice,) = read_pods(host(), pod_facts({"a-copy": scheduler, "kube-scheduler.yaml": scheduler}))
+    pods, (duplicate,) = read_pods(host(), pod_facts({"a-copy": scheduler, "kube-scheduler.yaml": scheduler}))
     assert manifest_names(pods, ControlPlaneComponent.SCHEDULER) == ("a-copy", "kube-scheduler.yaml")
-    assert (twice.name, twice.severity, twice.host) == ("static-pod-twice", Severity.BLOCK, "master-1")
-    assert f"{FOLDER}/kube-scheduler.yaml and {FOLDER}/a-copy" in twice.what
-    assert f"mv -n {FOLDER}/a-copy /etc/kubernetes/" in twice.remedy
+    assert (duplicate.name, duplicate.severity, duplicate.host) == ("static-pod-twice", Severity.BLOCK, "master-1")
+    assert f"{MANIFEST_DIR}/kube-scheduler.yaml and {MANIFEST_DIR}/a-copy" in duplicate.what
+    assert f"mv -n {MANIFEST_DIR}/a-copy /etc/kubernetes/" in duplicate.remedy
 
 
-def test_a_pod_in_the_way_of_the_control_plane() -> None:
+def test_port_conflict_with_control_plane_is_reported() -> None:
     more = "\n    ports: [{containerPort: 2379}]"
     (finding,) = read({"x": part("other", more=more)})[1]
     assert (finding.name, finding.can_override) == ("static-pod-port", True)
     assert read({"x": part("other", more=more.replace("2379", "80"))})[1] == ()
-    own = "\n    ports: [{containerPort: 7443}]"
-    (finding,) = read({"api": part("kube-apiserver", more=own), "x": part("other", more=own)})[1]
+    api_port = "\n    ports: [{containerPort: 7443}]"
+    (finding,) = read({"api": part("kube-apiserver", more=api_port), "x": part("other", more=api_port)})[1]
     assert "port 7443" in finding.what
 
 
 @pytest.mark.parametrize("text", ["a: [", "", "- 1", "kind: List\nspec: {}", "kind: Pod\nspec: 1", "\t"])
-def test_what_kubelet_does_not_run_is_told(text: str) -> None:
+def test_file_that_kubelet_ignores_is_a_warning(text: str) -> None:
     parts, (ignored,) = read({"notes.txt": text})
     assert (parts, ignored.name, ignored.severity) == ({}, "static-pod-ignored", Severity.WARN)
-    assert f"{FOLDER}/notes.txt" in ignored.what
+    assert f"{MANIFEST_DIR}/notes.txt" in ignored.what
 
 
 @pytest.mark.parametrize(
     "spec", ["{containers: 1}", "{containers: [1, {}], volumes: [1, {hostPath: 1}]}", "{containers: [{env: {a: b}}]}"]
 )
-def test_nothing_in_a_file_ends_the_program(spec: str) -> None:
+def test_malformed_spec_does_not_raise(spec: str) -> None:
     assert read({"x": f"kind: Pod\nmetadata: []\nspec: {spec}"}) == ({"x": None}, ())
 
 
-def test_of_several_documents_kubelet_reads_the_first() -> None:
+def test_only_first_yaml_document_is_read() -> None:
     assert read({"x": f"{part('etcd')}---\n{part('kube-apiserver')}"})[0] == {"x": ControlPlaneComponent.ETCD}
 
 
-def test_files_that_a_run_has_moved_away_count_where_the_folder_has_none() -> None:
-    away = f"{FOLDER}.kr-20261218-ab"
+def test_moved_manifest_counts_only_if_component_is_missing() -> None:
+    aside_directory = f"{MANIFEST_DIR}.kr-20261218-ab"
     etcd, api = part("etcd"), part("kube-apiserver")
     pods, findings = read_pods(
         host(),
-        pod_facts({"api.yaml": api, f"{away}/old.yaml": api, f"{away}/etcd.yaml": etcd, f"{away}/other": HAPROXY}),
+        pod_facts(
+            {
+                "api.yaml": api,
+                f"{aside_directory}/old.yaml": api,
+                f"{aside_directory}/etcd.yaml": etcd,
+                f"{aside_directory}/other": HAPROXY,
+            }
+        ),
     )
-    assert ([pod.path for pod in pods], findings) == ([f"{FOLDER}/api.yaml", f"{away}/etcd.yaml"], ())
+    assert ([pod.path for pod in pods], findings) == ([f"{MANIFEST_DIR}/api.yaml", f"{aside_directory}/etcd.yaml"], ())
 
 
-def test_a_file_that_was_not_read_blocks() -> None:
-    (finding,) = read({}, unread_pods=f"{FOLDER}/huge\n")[1]
+def test_unread_manifest_blocks() -> None:
+    (finding,) = read({}, unread_pods=f"{MANIFEST_DIR}/huge\n")[1]
     assert (finding.name, finding.severity) == ("static-pod-unread", Severity.BLOCK)

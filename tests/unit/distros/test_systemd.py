@@ -1,4 +1,4 @@
-"""etcd as a unit: from what systemd says of it to what the planner sees, and from intent to commands."""
+"""etcd as a systemd unit: parsing its configuration, and the commands that control it."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ from orchestrator.distros import SYSTEMD
 from orchestrator.distros.unit import parse_environment_file, parse_service
 from tests.support import builders
 from tests.support.builders import LAPTOP, RUN, altered, snapshot_facts
-from tests.unit.distros.systemd_host import CLUSTER, DEBIAN, HERE, fault, host, read, text, told
+from tests.unit.distros.systemd_host import CLUSTER, DEBIAN, MASTER_UNITS, busctl_output, fault, host, read, text
 
 PKI = "/etc/etcd/pki"
 
 
-def test_a_member_as_debians_package_starts_it() -> None:
-    view = read()
-    assert view.faults == ()
-    assert view.member.config == EtcdConfig(
+def test_debian_unit_is_parsed() -> None:
+    facts = read()
+    assert facts.faults == ()
+    assert facts.member.config == EtcdConfig(
         client_ports=frozenset({2379}),
         member="master-1",
         peer_url="https://10.40.0.11:2380",
@@ -52,47 +52,47 @@ def test_a_member_as_debians_package_starts_it() -> None:
     )
 
 
-def test_beside_a_configuration_file_nothing_else_counts() -> None:
+def test_config_file_overrides_flags_and_environment() -> None:
     path = "/etc/etcd/etcd.conf.yml"
-    unit = told("/usr/bin/etcd", "--name=not-this-one", "--config-file", path)
-    view = read(etcd_unit=unit, config_path=f"{path}\n", config=text("etcd.conf.yml"))
-    by_variable = told("/usr/bin/etcd", environment=f'as 1 "ETCD_CONFIG_FILE={path}"')
+    unit = busctl_output("/usr/bin/etcd", "--name=not-this-one", "--config-file", path)
+    facts = read(etcd_unit=unit, config_path=f"{path}\n", config=text("etcd.conf.yml"))
+    by_variable = busctl_output("/usr/bin/etcd", environment=f'as 1 "ETCD_CONFIG_FILE={path}"')
     assert (
-        view.member.config == read(etcd_unit=by_variable, config_path=path, config=text("etcd.conf.yml")).member.config
+        facts.member.config == read(etcd_unit=by_variable, config_path=path, config=text("etcd.conf.yml")).member.config
     )
-    assert view.member.config is not None
-    assert (view.member.config.member, view.member.config.wal_dir) == ("master-1", "/mnt/master-pd/etcd/wal")
+    assert facts.member.config is not None
+    assert (facts.member.config.member, facts.member.config.wal_dir) == ("master-1", "/mnt/master-pd/etcd/wal")
     plain = read().member.config
     assert plain is not None
-    assert (view.member.config.peer_tls, view.member.config.client_tls) == (plain.peer_tls, plain.client_tls)
+    assert (facts.member.config.peer_tls, facts.member.config.client_tls) == (plain.peer_tls, plain.client_tls)
 
 
 @pytest.mark.parametrize(
     ("facts", "what"),
     [
         ({"etcd_unit": ""}, "cannot ask systemd what etcd.service starts"),
-        ({"etcd_unit": told("/bin/sh", "-c", "exec etcd")}, "etcd.service starts /bin/sh, not etcd itself"),
-        ({"etcd_unit": told("/usr/bin/etcd", root="/srv/x")}, "RootDirectory=/srv/x"),
-        ({"etcd_unit": told("/usr/bin/etcd", "--config-file=/etc/gone")}, "/etc/gone cannot be read"),
+        ({"etcd_unit": busctl_output("/bin/sh", "-c", "exec etcd")}, "etcd.service starts /bin/sh, not etcd itself"),
+        ({"etcd_unit": busctl_output("/usr/bin/etcd", root="/srv/x")}, "RootDirectory=/srv/x"),
+        ({"etcd_unit": busctl_output("/usr/bin/etcd", "--config-file=/etc/gone")}, "/etc/gone cannot be read"),
         (
-            {"etcd_unit": told("/usr/bin/etcd", "--config-file=/c"), "config_path": "/c", "config": "[1]"},
+            {"etcd_unit": busctl_output("/usr/bin/etcd", "--config-file=/c"), "config_path": "/c", "config": "[1]"},
             "/c is not an etcd configuration",
         ),
         (
-            {"etcd_unit": told("/usr/bin/etcd", "--config-file=/c"), "config_path": "/c", "config": "a: ["},
+            {"etcd_unit": busctl_output("/usr/bin/etcd", "--config-file=/c"), "config_path": "/c", "config": "a: ["},
             "/c is not YAML",
         ),
     ],
 )
-def test_what_cannot_be_understood_is_told(facts: dict[str, str], what: str) -> None:
+def test_unsupported_unit_is_reported(facts: dict[str, str], what: str) -> None:
     assert what in fault(read(facts=facts))
 
 
-def test_without_the_unit_there_is_no_member() -> None:
-    assert "no unit etcd.service" in fault(read(there=HERE[1:]))
+def test_missing_etcd_unit_is_reported() -> None:
+    assert "no unit etcd.service" in fault(read(installed=MASTER_UNITS[1:]))
 
 
-def test_the_hash_covers_all_that_was_read_and_no_process_id() -> None:
+def test_hash_covers_configuration_but_not_process_id() -> None:
     before = read().member.manifest_sha256
     assert len(before) == 64
     assert read(etcd_unit=DEBIAN.replace("4711", "4712")).member.manifest_sha256 == before
@@ -100,24 +100,24 @@ def test_the_hash_covers_all_that_was_read_and_no_process_id() -> None:
         read(etcd_environment_1=text("etcd.default") + "ETCD_AUTO_COMPACTION_RETENTION=1\n").member.manifest_sha256
         != before
     )
-    assert read(api_unit=told("/usr/bin/kube-apiserver", "--v=2")).member.manifest_sha256 != before
+    assert read(api_unit=busctl_output("/usr/bin/kube-apiserver", "--v=2")).member.manifest_sha256 != before
 
 
-def test_an_api_server_beside_it_and_one_on_a_host_of_its_own() -> None:
-    unit = told(
+def test_api_server_is_read_on_master_and_on_separate_host() -> None:
+    unit = busctl_output(
         "/usr/bin/kube-apiserver", "--secure-port=6444", "--client-ca-file", "/pki/ca.crt", "--etcd-prefix=kube"
     )
-    view = read(api_unit=unit, listens="22\n6444\n")
-    assert (view.api.is_installed, view.api.port, view.machine.listens) == (True, 6444, frozenset((22, 6444)))
-    assert view.api == ApiServerFacts(port=6444, client_ca="/pki/ca.crt", etcd_prefix="/kube")
-    assert not read(there=HERE[:1]).api.is_installed
-    alone = read(Role.API, HERE[1:], api_unit=unit)
-    assert (alone.member.config, alone.api.is_installed, alone.faults) == (None, True, ())
+    facts = read(api_unit=unit, listens="22\n6444\n")
+    assert (facts.api.is_installed, facts.api.port, facts.machine.listens) == (True, 6444, frozenset((22, 6444)))
+    assert facts.api == ApiServerFacts(port=6444, client_ca="/pki/ca.crt", etcd_prefix="/kube")
+    assert not read(installed=MASTER_UNITS[:1]).api.is_installed
+    single_role = read(Role.API, MASTER_UNITS[1:], api_unit=unit)
+    assert (single_role.member.config, single_role.api.is_installed, single_role.faults) == (None, True, ())
     assert "kube-apiserver.service" in fault(read(Role.API, ()))
 
 
-def test_units_stop_from_the_outside_in_and_start_from_the_inside_out() -> None:
-    distro, view = SYSTEMD, read()
+def test_units_stop_and_start_in_dependency_order() -> None:
+    distro, facts = SYSTEMD, read()
     controllers = ("kube-controller-manager.service", "kube-scheduler.service")
     assert (
         distro.units_stopped_before_etcd(host())
@@ -130,20 +130,20 @@ def test_units_stop_from_the_outside_in_and_start_from_the_inside_out() -> None:
     )
     worker = host(Role.WORKER).model_copy(update={"units": Units(kubelet="my-kubelet")})
     assert distro.units_stopped_with_etcd(worker) == (("my-kubelet.service",),), "as the host's inventory names it"
-    assert starts(distro.start_etcd(host(), view)) == ("etcd.service",)
-    assert starts(distro.start_api(host(), view, "r")) == ("kube-apiserver.service",)
-    assert starts(distro.start_controllers(host(), view, "r")) == ("kube-scheduler.service",)
-    alone = read(there=HERE[:1])
-    assert distro.start_api(host(), alone, "r") is None
-    assert distro.start_controllers(host(), alone, "r") is None
+    assert started_units(distro.start_etcd(host(), facts)) == ("etcd.service",)
+    assert started_units(distro.start_api(host(), facts, "r")) == ("kube-apiserver.service",)
+    assert started_units(distro.start_controllers(host(), facts, "r")) == ("kube-scheduler.service",)
+    single_role = read(installed=MASTER_UNITS[:1])
+    assert distro.start_api(host(), single_role, "r") is None
+    assert distro.start_controllers(host(), single_role, "r") is None
 
 
-def starts(act: Exec | Script | None) -> tuple[str, ...]:
-    """The units that an act starts without waiting for them: etcd's waits for a quorum."""
-    assert isinstance(act, Exec)
-    assert act.leaves_daemon
-    assert act.argv[:3] == ("systemctl", "start", "--no-block")
-    return act.argv[3:]
+def started_units(action: Exec | Script | None) -> tuple[str, ...]:
+    """Return the units that an action starts. It must not block, because etcd's unit waits for a quorum."""
+    assert isinstance(action, Exec)
+    assert action.leaves_daemon
+    assert action.argv[:3] == ("systemctl", "start", "--no-block")
+    return action.argv[3:]
 
 
 @pytest.mark.parametrize(
@@ -162,13 +162,13 @@ def starts(act: Exec | Script | None) -> tuple[str, ...]:
         ("A=1\nA=2", "2"),
     ],
 )
-def test_a_line_of_an_environment_file(written: str, read_as: str) -> None:
-    """As systemd 252 reads them: asked of it with `systemd-run -p EnvironmentFile=... env`."""
+def test_environment_file_is_parsed_like_systemd(written: str, read_as: str) -> None:
+    """The expected values come from systemd 252, with `systemd-run -p EnvironmentFile=... env`."""
     assert parse_environment_file(f"# A=0\n ; A=0\nB-C=1\n{written}\n") == {"A": read_as}
 
 
-def test_variables_in_a_command_line() -> None:
-    unit = told(
+def test_command_line_variables_are_expanded() -> None:
+    unit = busctl_output(
         "/usr/bin/etcd", "$MANY", "--x=${ONE}", "${NONE}", "$NONE", "--y=$ONE", "$$ONE", environment='as 1 "ONE=a b"'
     )
     service = parse_service(unit, ["MANY=\"--a 'b c'\"\n"])
@@ -178,29 +178,30 @@ def test_variables_in_a_command_line() -> None:
 # --- API servers on hosts of their own ---------------------------------------------------------------------
 
 
-def planned() -> dict[PhaseName, Phase]:
-    """A restore of three masters without an API server, and of api-1 with one."""
-    declared, views = builders.inventory(restart=Restart.NONE), builders.masters()
-    alone = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
-    declared = declared.model_copy(update={"hosts": (*declared.hosts, alone)})
+def plan_phases() -> dict[PhaseName, Phase]:
+    """Plan a restore of three masters whose only API server runs on the separate host api-1."""
+    inventory, facts_by_host = builders.inventory(restart=Restart.NONE), builders.masters()
+    single_role = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
+    inventory = inventory.model_copy(update={"hosts": (*inventory.hosts, single_role)})
     tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.21")
     units = {"etcd.service": "active", "kube-apiserver.service": "not-found"}
-    views = {
-        name: altered(view, tools=(tool,), units=units, is_installed=False, port=6443) for name, view in views.items()
+    facts_by_host = {
+        name: altered(facts, tools=(tool,), units=units, is_installed=False, port=6443)
+        for name, facts in facts_by_host.items()
     }
-    views["api-1"] = altered(HostFacts("api-1"), units=dict.fromkeys(HERE[1:], "active"), systemd=True)
-    way = make_strategy("manual", snapshot_facts(), build_masters(declared, views, RUN), SYSTEMD, RUN)
-    phases = RestorePlanner(declared, views, SYSTEMD, way, RUN, LAPTOP).phases()
+    facts_by_host["api-1"] = altered(HostFacts("api-1"), units=dict.fromkeys(MASTER_UNITS[1:], "active"), systemd=True)
+    strategy = make_strategy("manual", snapshot_facts(), build_masters(inventory, facts_by_host, RUN), SYSTEMD, RUN)
+    phases = RestorePlanner(inventory, facts_by_host, SYSTEMD, strategy, RUN, LAPTOP).phases()
     return {phase.name: phase for phase in phases}
 
 
-def looked_at(probe: Probe | None) -> list[str]:
+def probed_hosts(probe: Probe | None) -> list[str]:
     assert probe is not None
-    return [look.host for look in probe.looks]
+    return [query.host for query in probe.looks]
 
 
-def test_api_servers_elsewhere_are_down_before_the_data_is_touched() -> None:
-    phases = planned()
+def test_separate_api_servers_stop_before_data_changes() -> None:
+    phases = plan_phases()
     masters = ["master-1", "master-2", "master-3"]
     steps = [(phase.name, step.name) for phase in phases.values() for step in phase.steps if step.host == "api-1"]
     assert steps == [
@@ -215,8 +216,12 @@ def test_api_servers_elsewhere_are_down_before_the_data_is_touched() -> None:
         (PhaseName.WORKERS, "workers.pods"),
         (PhaseName.RELEASE, "release.hold"),
     ]
-    assert looked_at(phases[PhaseName.STOP].barrier) == [*masters, "api-1"] == looked_at(phases[PhaseName.DOWN].barrier)
+    assert (
+        probed_hosts(phases[PhaseName.STOP].barrier)
+        == [*masters, "api-1"]
+        == probed_hosts(phases[PhaseName.DOWN].barrier)
+    )
     for name in (PhaseName.KEEP, PhaseName.COMMIT):
-        assert looked_at(phases[name].requires) == [*masters, "api-1"]
-    assert looked_at(phases[PhaseName.API].barrier) == ["api-1"], "the masters have none"
+        assert probed_hosts(phases[name].requires) == [*masters, "api-1"]
+    assert probed_hosts(phases[PhaseName.API].barrier) == ["api-1"], "the masters have none"
     assert {step.name for step in phases[PhaseName.API].steps if step.host in masters} == {"api.proven"}

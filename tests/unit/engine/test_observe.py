@@ -1,4 +1,4 @@
-"""What a look round amounts to: hosts without an answer, and how far a clock is off."""
+"""Evaluating a round of probes: unreachable hosts and clock offsets."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from orchestrator.engine.observe import _clock_offset_s, raise_if_unreachable
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, suggest_command, suggest_retry
 
 
-def silent(failure: Failure, detail: str = "") -> Output:
+def failed_output(failure: Failure, detail: str = "") -> Output:
     return Output(None, failure=failure, detail=detail)
 
 
@@ -23,22 +23,24 @@ def silent(failure: Failure, detail: str = "") -> Output:
         ((Failure.LOGIN, Failure.UNREACHABLE), UnreachableError, 4, "--without HOST"),
     ],
 )
-def test_masters_without_an_answer(
+def test_failed_masters_raise_matching_error_and_remedy(
     failures: tuple[Failure, ...], error: type[OrchestratorError], code: int, remedy: str
 ) -> None:
-    outputs = {f"master-{number}": silent(failure, "why") for number, failure in enumerate(failures)}
+    outputs = {f"master-{number}": failed_output(failure, "why") for number, failure in enumerate(failures)}
     with pytest.raises(error) as raised:
         raise_if_unreachable(outputs)
     assert raised.value.exit_code == code
     heading, lines = f"cannot examine {len(outputs)} hosts:", [f"  {name}: why" for name in outputs]
-    said = raised.value.message.splitlines()
-    assert said[0].startswith("master-0: why") if len(outputs) == 1 else said[:-1] == [heading, *lines]
+    message_lines = raised.value.message.splitlines()
+    assert (
+        message_lines[0].startswith("master-0: why") if len(outputs) == 1 else message_lines[:-1] == [heading, *lines]
+    )
     assert remedy in raised.value.message
     assert "connection" not in raised.value.message or remedy == "--without HOST"
     assert raised.value.next_step == suggest_command("check")
 
 
-def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
+def test_slow_master_is_not_reported_as_lost() -> None:
     slow = Output(None, failure=Failure.TIMEOUT, detail="observe/host.sh took longer than 300 s", limit_s=300)
     with pytest.raises(UnreachableError, match="overloaded") as raised:
         raise_if_unreachable({"master-1": slow})
@@ -49,14 +51,14 @@ def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
 @pytest.mark.parametrize(
     ("first", "last", "offset_s"),
     [
-        ("100.2", "100.8", 0.0),  # both within our own two readings: nothing shows a difference
-        ("102.5", "103.0", 2.0),  # ahead: it ended 2 s after we had the answer
-        ("97.0", "97.5", -3.0),  # behind: it began 3 s before we had asked
+        ("100.2", "100.8", 0.0),  # both are between the laptop's two readings
+        ("102.5", "103.0", 2.0),  # ahead: the script finished 2 s after the response arrived
+        ("97.0", "97.5", -3.0),  # behind: the script started 3 s before the query was sent
         ("", "100.8", float("nan")),
         ("soon", "100.8", float("nan")),
     ],
 )
-def test_a_clock_is_off_by_what_no_delay_explains(first: str, last: str, offset_s: float) -> None:
+def test_clock_offset_excludes_network_delay(first: str, last: str, offset_s: float) -> None:
     assert _clock_offset_s({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(
         offset_s, nan_ok=True
     )

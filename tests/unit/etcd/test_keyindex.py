@@ -9,16 +9,16 @@ KEYS = st.binary(min_size=1, max_size=6)
 
 
 @given(st.dictionaries(KEYS, st.integers(1, (1 << 63) - 1)), st.lists(KEYS, unique=True))
-def test_index_behaves_like_dict(stored: dict[bytes, int], asked: list[bytes]) -> None:
+def test_index_behaves_like_dict(stored: dict[bytes, int], popped: list[bytes]) -> None:
     index = KeyIndex()
     for key, revision in stored.items():
         index.add(key, memoryview(b""), revision)
-    for key in asked:
+    for key in popped:
         assert index.pop(key) == stored.get(key, ABSENT)
-    assert list(index.remaining()) == [key for key in stored if key not in asked]
+    assert list(index.remaining()) == [key for key in stored if key not in popped]
 
 
-def test_key_is_taken_once() -> None:
+def test_key_can_be_popped_only_once() -> None:
     index = KeyIndex()
     index.add(b"a", memoryview(b""), 7)
     assert (index.pop(b"a"), index.pop(b"a")) == (7, ABSENT)

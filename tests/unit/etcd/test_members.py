@@ -1,4 +1,4 @@
-"""Answers that no healthy 3.5.1 member gives: from other versions, from members in trouble, from other servers."""
+"""Responses that a healthy 3.5.1 member never sends: those of other versions, failing members and other servers."""
 
 from collections.abc import Callable
 
@@ -11,22 +11,31 @@ PARSERS: tuple[Callable[[str], object], ...] = (
     members.parse_members, members.parse_hash_kv, members.parse_versions, members.parse_health,
     members.parse_status, members.parse_range,
 )  # fmt: skip
-WRONG = ("", "null", "[1]", '{"header": 5}', '[{"id": {}}]', "<html>", "404 page not found\n", '{"health": []}')
+INVALID_BODIES = (
+    "",
+    "null",
+    "[1]",
+    '{"header": 5}',
+    '[{"id": {}}]',
+    "<html>",
+    "404 page not found\n",
+    '{"health": []}',
+)
 
 
 @pytest.mark.parametrize("parse", PARSERS, ids=lambda parse: parse.__name__)
-@pytest.mark.parametrize("body", WRONG)
-def test_other_answer_is_refused_and_quoted(parse: Callable[[str], object], body: str) -> None:
-    with pytest.raises(ResponseError) as refused:
+@pytest.mark.parametrize("body", INVALID_BODIES)
+def test_invalid_response_is_refused_and_quoted(parse: Callable[[str], object], body: str) -> None:
+    with pytest.raises(ResponseError) as raised:
         parse(body)
-    assert repr(body) in str(refused.value)
-    assert "\n" not in str(refused.value)
+    assert repr(body) in str(raised.value)
+    assert "\n" not in str(raised.value)
 
 
-def test_long_answer_is_truncated_in_message() -> None:
-    with pytest.raises(ResponseError) as refused:
+def test_long_response_is_truncated_in_message() -> None:
+    with pytest.raises(ResponseError) as raised:
         members.parse_health("x" * 100_000)
-    assert len(str(refused.value)) < 400
+    assert len(str(raised.value)) < 400
 
 
 def test_hash_kv_of_etcd_3_6_has_additional_field() -> None:

@@ -1,4 +1,4 @@
-"""The end of a write-ahead log. `tests/integration/templates/test_salvage.py` reads the logs of real etcds."""
+"""Reading the end of a WAL. `tests/integration/templates/test_salvage.py` covers WALs written by real etcd."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from tests.unit.etcd.wal_files import NAME
 STATE = WalEnd(term=3, index=120, committed=118, state_term=3, vote=-7)
 
 
-def file(*states: WalEnd) -> bytes:
-    """The first records of a log: each commits up to the index of one state."""
+def wal_bytes(*states: WalEnd) -> bytes:
+    """Return a WAL file with one record per state, each committing up to that state's index."""
     content = b""
     for state in states:
         crc = read_wal_end(NAME, [content]).crc if content else 0
@@ -25,20 +25,20 @@ def file(*states: WalEnd) -> bytes:
 
 
 def test_record_commits_the_newest_entry() -> None:
-    end = read_wal_end(NAME, [file(STATE)])
+    end = read_wal_end(NAME, [wal_bytes(STATE)])
     assert (end.committed, end.state_term, end.vote) == (120, 3, -7)
     assert end.offset % 8 == 0
     assert commit_frame(WalEnd(index=120, committed=120)) == b""
 
 
 def test_new_file_without_an_entry_ends_before_its_first_index() -> None:
-    end = read_wal_end(NAME, [file(STATE)])
+    end = read_wal_end(NAME, [wal_bytes(STATE)])
     assert (end.term, end.index) == (3, 0x63)
 
 
-def test_damaged_record_ends_the_log_before_it() -> None:
-    whole = file(STATE, WalEnd(term=4, index=130, state_term=4))
-    first = read_wal_end(NAME, [file(STATE)])
+def test_wal_ends_before_damaged_record() -> None:
+    whole = wal_bytes(STATE, WalEnd(term=4, index=130, state_term=4))
+    first = read_wal_end(NAME, [wal_bytes(STATE)])
     torn = bytearray(whole)
     torn[first.offset + 14] ^= 1
     assert read_wal_end(NAME, [whole]).committed == 130
@@ -48,19 +48,19 @@ def test_damaged_record_ends_the_log_before_it() -> None:
 @pytest.mark.parametrize("name", ["", "0.tmp", "../0000000000000001-0000000000000064.wal", f"{NAME}\n"])
 def test_other_names_are_refused(name: str) -> None:
     with pytest.raises(WalError, match="is not a file of a write-ahead log"):
-        read_wal_end(name, [file(STATE)])
+        read_wal_end(name, [wal_bytes(STATE)])
 
 
 @given(st.binary(max_size=200), st.integers(0, 100), st.binary(max_size=8))
 @example(b"", 0, b"")
-def test_hostile_bytes_raise_nothing_else(content: bytes, start: int, more: bytes) -> None:
-    good = bytearray(file(STATE))
+def test_arbitrary_bytes_raise_only_wal_error(content: bytes, start: int, more: bytes) -> None:
+    good = bytearray(wal_bytes(STATE))
     good[start : start + len(more)] = more
-    for told in (content, bytes(good)):
+    for data in (content, bytes(good)):
         with contextlib.suppress(WalError):
-            read_wal_end(NAME, [told])
+            read_wal_end(NAME, [data])
 
 
-def test_pieces_may_end_anywhere() -> None:
-    whole = file(STATE, WalEnd(term=4, index=130, state_term=4))
+def test_result_is_independent_of_chunk_boundaries() -> None:
+    whole = wal_bytes(STATE, WalEnd(term=4, index=130, state_term=4))
     assert read_wal_end(NAME, (bytes([byte]) for byte in whole)) == read_wal_end(NAME, [whole])

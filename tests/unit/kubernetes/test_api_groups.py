@@ -1,4 +1,4 @@
-"""The resources of Kubernetes that the way from a key back to a request knows: all that etcd may hold."""
+"""Every built-in resource that etcd can store maps to its API group."""
 
 from __future__ import annotations
 
@@ -40,8 +40,8 @@ def test_the_committed_table_has_the_format_that_the_generator_writes() -> None:
     assert SCHEMA_PATH.read_bytes() == format_table(json.loads(SCHEMA_PATH.read_bytes()))
 
 
-def test_every_kind_that_is_stored_is_served_somewhere() -> None:
-    """The table of kinds comes from Kubernetes' own modules: what a new version adds fails here."""
+def test_every_stored_kind_maps_to_its_api_resource() -> None:
+    """The table of kinds is generated from Kubernetes' modules, so a kind added by a new version fails this test."""
     kinds = json.loads(SCHEMA_PATH.read_bytes())["kinds"]
     named = {(api.rpartition("/")[0], plural(kind)) for api, kind in (name.split() for name in kinds)}
     stored = {(group, name) for group, name in named if name not in NEVER_STORED.get(group, "").split()}

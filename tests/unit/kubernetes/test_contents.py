@@ -1,4 +1,4 @@
-"""The Kubernetes objects of a snapshot, read from their bytes; and no bytes make the reader raise."""
+"""Summarising the Kubernetes objects of a snapshot. No input makes the reader raise."""
 
 import json
 from datetime import UTC, datetime, timedelta
@@ -27,13 +27,13 @@ MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 def contents(values: dict[str, bytes], prefix: str = "/registry/") -> Contents:
     reader = ContentsReader()
     for revision, (key, value) in enumerate(values.items(), start=2):
-        whole = f"{prefix}{key}".encode()
-        reader.add(whole, pair_of(whole, value, revision), revision)
+        full_key = f"{prefix}{key}".encode()
+        reader.add(full_key, pair_of(full_key, value, revision), revision)
     return reader.result()
 
 
-def counts(found: Contents) -> dict[tuple[str, str], int]:
-    return {(row.resource, row.namespace): row.objects for row in found.objects}
+def counts(summary: Contents) -> dict[tuple[str, str], int]:
+    return {(row.resource, row.namespace): row.objects for row in summary.objects}
 
 
 CLUSTER = {
@@ -61,35 +61,35 @@ CLUSTER = {
 
 
 @pytest.mark.parametrize("prefix", ["/registry/", "/kubernetes.io/"])
-def test_objects_of_cluster(prefix: str) -> None:
-    found = contents(CLUSTER, prefix)
-    assert found.prefix == prefix
-    assert counts(found)["configmaps", "shop"] == 2
-    assert counts(found)["widgets.example.com", "shop"] == 1
-    assert sum(row.objects for row in found.objects) == len(CLUSTER)
-    assert (found.nodes, found.master_leases) == (("worker-1",), ("10.0.0.1",))
-    assert found.kube_system_uid == "b2c8-uid"
-    assert found.newest_renewal_utc == "2026-11-22T12:30:01.250000+00:00"
-    assert found.volumes == (
+def test_cluster_objects_are_summarised(prefix: str) -> None:
+    summary = contents(CLUSTER, prefix)
+    assert summary.prefix == prefix
+    assert counts(summary)["configmaps", "shop"] == 2
+    assert counts(summary)["widgets.example.com", "shop"] == 1
+    assert sum(row.objects for row in summary.objects) == len(CLUSTER)
+    assert (summary.nodes, summary.master_leases) == (("worker-1",), ("10.0.0.1",))
+    assert summary.kube_system_uid == "b2c8-uid"
+    assert summary.newest_renewal_utc == "2026-11-22T12:30:01.250000+00:00"
+    assert summary.volumes == (
         Volume(name="pv-1", storage_class="fast", driver="ebs.csi.aws.com", handle="vol-0a", claim="shop/data"),
         Volume(name="pv-2", storage_class="", driver="gcePersistentDisk", handle="disk-7", claim=""),
     )
-    assert found.claims == (VolumeClaim(namespace="shop", name="data", storage_class="fast", volume="pv-1"),)
-    assert found.definitions == (Definition(name="widgets.example.com", stored_versions=("v1alpha1", "v1")),)
-    assert found.webhooks == (
+    assert summary.claims == (VolumeClaim(namespace="shop", name="data", storage_class="fast", volume="pv-1"),)
+    assert summary.definitions == (Definition(name="widgets.example.com", stored_versions=("v1alpha1", "v1")),)
+    assert summary.webhooks == (
         Webhook(configuration="inject", kind="mutating", name="a.example.com", failure_policy="Fail"),
         Webhook(configuration="inject", kind="mutating", name="b.example.com", failure_policy="Ignore"),
     )
-    assert found.encryption == (
+    assert summary.encryption == (
         Encryption(resource="secrets", provider="aescbc", key="key1", objects=1),
         Encryption(resource="secrets", provider="kms", key="cloud", objects=1),
     )
-    assert (found.plain_secrets, found.unreadable) == (1, 0)
-    assert Contents.model_validate_json(found.model_dump_json()) == found
+    assert (summary.plain_secrets, summary.unreadable) == (1, 0)
+    assert Contents.model_validate_json(summary.model_dump_json()) == summary
 
 
-def test_keys_of_others_are_counted_by_their_folder() -> None:
-    """Calico and Cilium may keep theirs in the cluster's etcd: a restore takes them back, too."""
+def test_foreign_keys_are_counted_by_prefix() -> None:
+    """Calico and Cilium may store their keys in the cluster's etcd, and a restore reverts those too."""
     reader = ContentsReader()
     others = (b"/calico/resources/v3/a", b"/calico/ipam/v2/b", b"cilium/state/c", b"compact_rev_key")
     for key in (b"/registry/namespaces/kube-system", *others):
@@ -97,7 +97,7 @@ def test_keys_of_others_are_counted_by_their_folder() -> None:
     assert reader.result().tenants == {"/calico": 2, "cilium": 1}
 
 
-def test_same_objects_as_json() -> None:
+def test_json_objects_give_same_summary_as_protobuf() -> None:
     """An API server can be configured to store JSON (--storage-media-type)."""
     objects: dict[str, object] = {
         "namespaces/kube-system": {"metadata": {"uid": "b2c8-uid"}},
@@ -126,25 +126,25 @@ def test_same_objects_as_json() -> None:
             ],
         },
     }
-    found = contents({key: json.dumps(value).encode() for key, value in objects.items()})
+    summary = contents({key: json.dumps(value).encode() for key, value in objects.items()})
     proto = contents({key: CLUSTER[key] for key in objects if key in CLUSTER} | _lease("w"))
-    assert found.unreadable == 0
+    assert summary.unreadable == 0
     for name in ("volumes", "claims", "definitions", "webhooks", "kube_system_uid", "newest_renewal_utc"):
-        assert getattr(found, name), name
-    assert (found.claims, found.definitions, found.webhooks, found.volumes) == (
+        assert getattr(summary, name), name
+    assert (summary.claims, summary.definitions, summary.webhooks, summary.volumes) == (
         proto.claims,
         proto.definitions,
         proto.webhooks,
         proto.volumes,
     )
-    assert found.newest_renewal_utc == proto.newest_renewal_utc
+    assert summary.newest_renewal_utc == proto.newest_renewal_utc
 
 
 def _lease(name: str) -> dict[str, bytes]:
     return {f"leases/kube-node-lease/{name}": lease_bytes(name, name, MOMENT)}
 
 
-SPOILED = (
+CORRUPT_VALUES = (
     *(b"", b"k8s", b"k8s\0\xff", b"\xff\xfe", b"{", b"[]", b"[" * 100_000, b"{}", b'{"kind":"Lease","spec":7}'),
     *(
         b'{"kind":"Lease","spec":{"renewTime":"%s"}}' % time
@@ -153,28 +153,28 @@ SPOILED = (
 )
 
 
-@pytest.mark.parametrize("value", SPOILED, ids=range(len(SPOILED)))
+@pytest.mark.parametrize("value", CORRUPT_VALUES, ids=range(len(CORRUPT_VALUES)))
 def test_unreadable_values_are_counted(value: bytes) -> None:
-    found = contents(_lease("w") | {"leases/kube-node-lease/odd": value})
-    assert (found.unreadable, counts(found)["leases", "kube-node-lease"]) == (1, 2)
-    assert found.newest_renewal_utc == "2026-11-22T12:30:01.250000+00:00"
+    summary = contents(_lease("w") | {"leases/kube-node-lease/odd": value})
+    assert (summary.unreadable, counts(summary)["leases", "kube-node-lease"]) == (1, 2)
+    assert summary.newest_renewal_utc == "2026-11-22T12:30:01.250000+00:00"
 
 
 def test_half_surrogate_pair_is_replaced() -> None:
-    found = contents({"persistentvolumes/pv-1": b'{"metadata":{"name":"\\ud800"}}'})
-    assert [volume.name for volume in found.volumes] == ["?"]
+    summary = contents({"persistentvolumes/pv-1": b'{"metadata":{"name":"\\ud800"}}'})
+    assert [volume.name for volume in summary.volumes] == ["?"]
 
 
 def test_encrypted_value_is_not_unreadable() -> None:
-    found = contents({"persistentvolumes/pv-1": b"k8s:enc:secretbox:v1:k:\xff"})
-    assert (found.unreadable, found.volumes) == (0, ())
-    assert [(row.resource, row.provider) for row in found.encryption] == [("persistentvolumes", "secretbox")]
+    summary = contents({"persistentvolumes/pv-1": b"k8s:enc:secretbox:v1:k:\xff"})
+    assert (summary.unreadable, summary.volumes) == (0, ())
+    assert [(row.resource, row.provider) for row in summary.encryption] == [("persistentvolumes", "secretbox")]
 
 
 def test_encrypted_secret_with_long_name_is_detected() -> None:
-    found = contents({f"secrets/shop/{'n' * 253}": b"k8s:enc:aescbc:v1:key1:\xff", "secrets/shop/plain": b"k8s\0"})
-    assert found.secret_keys == ("aescbc key1",)
-    assert found.plain_secrets == 1
+    summary = contents({f"secrets/shop/{'n' * 253}": b"k8s:enc:aescbc:v1:key1:\xff", "secrets/shop/plain": b"k8s\0"})
+    assert summary.secret_keys == ("aescbc key1",)
+    assert summary.plain_secrets == 1
 
 
 TAILS = [key.encode() for key in CLUSTER]
@@ -189,9 +189,9 @@ def test_no_value_raises(pairs: list[tuple[bytes, bytes]]) -> None:
 
 
 @given(st.sampled_from(sorted(CLUSTER)), st.integers(0, 400), st.integers(0, 255))
-def test_no_damaged_object_raises(key: str, place: int, byte: int) -> None:
+def test_no_damaged_object_raises(key: str, offset: int, byte: int) -> None:
     value = bytearray(CLUSTER[key])
-    value[place % len(value)] = byte
+    value[offset % len(value)] = byte
     assert contents({key: bytes(value)}).prefix == "/registry/"
 
 

@@ -50,7 +50,7 @@ def test_node_round_trip(ready: bool, status: str) -> None:
 
 
 @pytest.mark.parametrize("label", ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"])
-def test_node_tells_its_address_and_role(label: str) -> None:
+def test_node_address_and_role_are_read(label: str) -> None:
     value = node_bytes("cp-1", True, MOMENT, address="10.0.0.11", labels=("kubernetes.io/os", label))
     assert read_node(value) == nodes.Node("cp-1", "True", "10.0.0.11", is_control_plane=True)
     assert not read_node(node_bytes("worker-1", True, MOMENT, labels=("kubernetes.io/os",))).is_control_plane
@@ -66,7 +66,7 @@ def test_lease_without_renewal_has_no_time() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "why"),
+    ("value", "reason"),
     [
         (b"", "starts with b''"),
         (b'{"kind":"Node"}', "expected Lease, got Node"),
@@ -76,8 +76,8 @@ def test_lease_without_renewal_has_no_time() -> None:
         (lease_bytes("worker-1", "worker-1", MOMENT)[:-60], "damaged"),
     ],
 )
-def test_other_value_is_refused_with_reason(value: bytes, why: str) -> None:
-    with pytest.raises(ObjectError, match=why):
+def test_other_value_is_refused_with_reason(value: bytes, reason: str) -> None:
+    with pytest.raises(ObjectError, match=reason):
         read_lease(value)
 
 
@@ -122,10 +122,13 @@ KEYS = st.sampled_from(("metadata", "spec", "status", "conditions", "addresses",
 
 
 @given(
-    st.recursive(st.none() | st.integers() | st.text(max_size=9), lambda it: st.dictionaries(KEYS, it) | st.lists(it))
+    st.recursive(
+        st.none() | st.integers() | st.text(max_size=9),
+        lambda children: st.dictionaries(KEYS, children) | st.lists(children),
+    )
 )
 def test_no_json_crashes_the_reader(value: object) -> None:
     for kind, read in (("Lease", read_lease), ("Node", read_node)):
-        found = value | {"kind": kind} if isinstance(value, dict) else value
+        document = value | {"kind": kind} if isinstance(value, dict) else value
         with contextlib.suppress(ObjectError):
-            read(json.dumps(found).encode())
+            read(json.dumps(document).encode())

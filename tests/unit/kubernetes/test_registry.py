@@ -1,4 +1,4 @@
-"""Which object a key belongs to, and below which prefix."""
+"""Mapping etcd keys to objects, and detecting the registry prefix."""
 
 import pytest
 
@@ -37,10 +37,10 @@ def test_full_names() -> None:
 
 
 def prefix_of(*keys: str) -> bytes:
-    folders = KeyCounter()
+    counter = KeyCounter()
     for key in keys:
-        folders.add(key.encode())
-    return folders.prefix()
+        counter.add(key.encode())
+    return counter.prefix()
 
 
 def test_prefix_is_found() -> None:
@@ -50,7 +50,7 @@ def test_prefix_is_found() -> None:
     assert prefix_of("/clusters/a/namespaces/kube-system") == b"/clusters/a/"
 
 
-def test_custom_resource_named_like_landmark_does_not_win() -> None:
+def test_custom_resource_with_builtin_name_does_not_change_prefix() -> None:
     lookalikes = [f"/x/example.com/minions/{number}" for number in range(50)]
     claims = [f"/x/example.com/persistentvolumeclaims/n{number}/a" for number in range(50)]
     assert prefix_of("/x/namespaces/kube-system", *lookalikes, *claims) == b"/x/"

@@ -1,4 +1,4 @@
-"""YAML as kubectl must read it. `tests/e2e/real/test_objects.py` asks kubectl itself."""
+"""Writing YAML that kubectl reads correctly. `tests/e2e/real/test_objects.py` checks this with kubectl itself."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from tests.support.kubernetes_objects import AMBIGUOUS_YAML
 
 
 @pytest.mark.parametrize("text", AMBIGUOUS_YAML)
-def test_text_that_could_be_misread_has_quotes(text: str) -> None:
+def test_ambiguous_string_is_quoted(text: str) -> None:
     written = write_yaml({text: text})
-    scalars = [it for it in yaml.scan(written) if isinstance(it, yaml.ScalarToken)]
-    assert [(it.value, it.plain) for it in scalars] == [(text, False)] * 2
+    scalars = [token for token in yaml.scan(written) if isinstance(token, yaml.ScalarToken)]
+    assert [(token.value, token.plain) for token in scalars] == [(text, False)] * 2
     assert written.replace("\n", "").isprintable()
 
 
-def test_other_text_is_as_people_write_it() -> None:
+def test_unambiguous_string_is_not_quoted() -> None:
     assert write_yaml({"args": ["--port=80", "yes please"], "conf": "1\n2\n"}) == (
         "args:\n- --port=80\n- yes please\nconf: |\n  1\n  2\n"
     )

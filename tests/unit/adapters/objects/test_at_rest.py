@@ -20,14 +20,14 @@ FILE = (
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
-def test_a_configuration_in_any_encoding(encoding, line_end):
+def test_configuration_is_read_in_any_encoding(encoding, line_end):
     keys = parse_keys((FILE % b64encode(SECRET).decode()).replace("\n", line_end).encode(encoding), "keys.yml")
     assert keys.decrypt(STORED, PATH) == PLAIN
     assert "kkk" not in repr(keys)
 
 
 @pytest.mark.parametrize("text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", "hunter2: *a"])
-def test_a_bad_configuration_is_not_quoted(text):
+def test_error_does_not_leak_invalid_configuration(text):
     with pytest.raises(UsageError, match="is not an EncryptionConfiguration") as raised:
         parse_keys(text.encode(), "keys.yml")
     assert "hunter2" not in raised.value.message
@@ -35,7 +35,7 @@ def test_a_bad_configuration_is_not_quoted(text):
 
 
 @pytest.mark.parametrize(
-    ("keys", "value", "why"),
+    ("keys", "value", "reason"),
     [
         (NO_KEYS, STORED, "aesgcm one: pass the masters' configuration with --encryption-config"),
         (EncryptionKeys((EncryptionKey("aesgcm", "two", SECRET),), "keys.yml"), STORED, "keys.yml has no such key"),
@@ -47,8 +47,8 @@ def test_a_bad_configuration_is_not_quoted(text):
         (NO_KEYS, b"k8s:enc:kms:v2:vault:...", "KMS provider vault"),
     ],
 )
-def test_an_unreadable_object_says_what_is_needed(keys, value, why):
-    with pytest.raises(ObjectError, match=why):
+def test_decryption_error_names_missing_key(keys, value, reason):
+    with pytest.raises(ObjectError, match=reason):
         keys.decrypt(value, PATH)
 
 

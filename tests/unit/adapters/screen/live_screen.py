@@ -23,7 +23,7 @@ def _terminal(width: int = 80) -> Console:
 
 
 def _screen(reporter: LiveReporter, width: int = 80) -> list[str]:
-    """Return what a terminal of that width shows now."""
+    """Return the lines that a terminal of the given width currently shows."""
     console = Console(file=io.StringIO(), width=width, color_system=None, markup=False, highlight=False)
     console.print(reporter.render())
     return text_of(console).splitlines()

@@ -12,7 +12,7 @@ from tests.support.screens import ManualClock
 
 
 class Screen:
-    """A plain reporter whose lines a test takes."""
+    """A plain reporter whose output a test can read."""
 
     def __init__(self, clock: ManualClock, **options: Any) -> None:
         self.stream = io.StringIO()

@@ -1,4 +1,4 @@
-"""The screen of a run on a terminal, drawn into memory; and which reporter a stream gets."""
+"""The live display of a run, rendered into memory, and the choice of reporter for a stream."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MIB = 1 << 20
 
 @pytest.fixture
 def reporter(clock: ManualClock) -> LiveReporter:
-    """A reporter that is not entered: tests ask what it would draw."""
+    """Return a reporter that has not been entered, so that tests can inspect what it would render."""
     return LiveReporter(_terminal(), clock)
 
 
@@ -95,8 +95,8 @@ def test_only_plain_lines_remain_at_end(clock: ManualClock) -> None:
         reporter.phase("volumes", "volumes", ("master-1",))
         reporter.note("policy `none`")
         reporter.step("master-1", "volumes.pause/master-1", "failed", "nobody answered")
-    left = _replayed(console)
-    assert left == [
+    remaining = _replayed(console)
+    assert remaining == [
         "connecting to 5 hosts",
         "phase 1/13 claim done (2s)",
         "phase 9/13 volumes: policy `none`",
@@ -114,8 +114,8 @@ def test_phase_that_raised_is_halted(clock: ManualClock) -> None:
     assert _replayed(console) == ["phase 5/13 stop halted (0s)"]
 
 
-def test_screen_is_free_after_reading_before_first_phase(clock: ManualClock) -> None:
-    """Afterwards the operator is asked to confirm: nothing may be drawn over the question."""
+def test_display_stops_after_transfer_before_first_phase(clock: ManualClock) -> None:
+    """The confirmation prompt comes next, and nothing may be drawn over it."""
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
         reporter.transfer_progress("laptop", 5 * MIB, 10 * MIB)
@@ -125,7 +125,7 @@ def test_screen_is_free_after_reading_before_first_phase(clock: ManualClock) -> 
     assert _replayed(console) == []
 
 
-def test_aside_hides_and_restores_display(clock: ManualClock) -> None:
+def test_suspended_hides_and_restores_display(clock: ManualClock) -> None:
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
         reporter.phase("volumes", "volumes", ("master-1",))
@@ -168,7 +168,7 @@ def _stderr(monkeypatch: pytest.MonkeyPatch, *, terminal: bool, **environment: s
     return stream
 
 
-def _work(reporter: LiveReporter | PlainReporter | QuietReporter) -> None:
+def _report_sample_run(reporter: LiveReporter | PlainReporter | QuietReporter) -> None:
     with reporter:
         reporter.begin(tuple(PhaseName))
         reporter.phase("stop", "stop", ("master-1",))
@@ -183,14 +183,14 @@ def _work(reporter: LiveReporter | PlainReporter | QuietReporter) -> None:
 
 def test_terminal_gets_live_display(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True)
-    _work(make_reporter(clock=clock))
+    _report_sample_run(make_reporter(clock=clock))
     assert "\x1b[?25l" in stream.getvalue()  # hides the cursor
     assert "\x1b[1;31m" in stream.getvalue()
 
 
 def test_no_color_keeps_live_display(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True, NO_COLOR="1")
-    _work(make_reporter(clock=clock))
+    _report_sample_run(make_reporter(clock=clock))
     assert "\x1b[?25l" in stream.getvalue()
     assert not re.search(r"\x1b\[[0-9;]*3[0-7]m", stream.getvalue())
 
@@ -200,21 +200,21 @@ def test_pipe_gets_plain_lines(
     monkeypatch: pytest.MonkeyPatch, clock: ManualClock, environment: dict[str, str]
 ) -> None:
     stream = _stderr(monkeypatch, terminal=False, **environment)
-    _work(make_reporter(clock=clock))
+    _report_sample_run(make_reporter(clock=clock))
     assert "\x1b" not in stream.getvalue()
     assert "03:10:00Z phase 5/13 stop: stop\n" in stream.getvalue()
 
 
 def test_dumb_terminal_gets_plain_lines(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True, TERM="dumb")
-    _work(make_reporter(clock=clock))
+    _report_sample_run(make_reporter(clock=clock))
     assert "\x1b" not in stream.getvalue()
     assert "03:10:00Z phase 5/13 stop: stop\n" in stream.getvalue()
 
 
 def test_quiet_prints_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = _stderr(monkeypatch, terminal=True)
-    _work(make_reporter(quiet=True))
+    _report_sample_run(make_reporter(quiet=True))
     assert stream.getvalue() == ""
 
 

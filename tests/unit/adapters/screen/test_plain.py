@@ -16,7 +16,7 @@ from tests.unit.adapters.screen.plain_screen import Screen
 MIB = 1 << 20
 
 
-def test_phase_and_its_steps(screen: Screen) -> None:
+def test_phase_and_steps_are_printed(screen: Screen) -> None:
     report = screen.reporter
     report.phase("stop", "stop the services", ("master-1", "master-2"))
     report.step("master-1", "stop.unit.kublr/master-1", "acting", "stop kublr.service")
@@ -59,7 +59,7 @@ def test_heartbeat_after_thirty_seconds_of_silence(screen: Screen) -> None:
     ]
 
 
-def test_heartbeat_of_a_barrier(screen: Screen) -> None:
+def test_heartbeat_shows_barrier_reason(screen: Screen) -> None:
     screen.reporter.phase("api", "wait for the API servers", ())
     screen.lines()
     assert screen.tick(30) == ["03:10:30Z phase 11/13 api still checking the hosts (30s)"]
@@ -68,7 +68,7 @@ def test_heartbeat_of_a_barrier(screen: Screen) -> None:
     assert screen.tick(30) == ["03:11:00Z phase 11/13 api still waiting: master-3: not ready (1m)"]
 
 
-def test_no_heartbeat_before_first_phase_or_during_question(screen: Screen) -> None:
+def test_no_heartbeat_before_first_phase_or_during_prompt(screen: Screen) -> None:
     assert screen.tick(100) == []
     screen.reporter.phase("volumes", "persistent volumes", ())
     screen.lines()
@@ -82,11 +82,11 @@ def test_reasons_are_printed_on_change_at_most_every_ten_seconds(screen: Screen)
     reporter.phase("start", "start", ("master-1",))
     reporter.step("master-1", "start.services/master-1", "acting", "start")
     screen.lines()
-    said: list[str] = []
+    lines: list[str] = []
     for second in range(25):
         reporter.step("master-1", "start.services/master-1", "waiting", "no answer" if second < 3 else "no quorum")
-        said += screen.tick(1)
-    assert said == [
+        lines += screen.tick(1)
+    assert lines == [
         "03:10:00Z master-1 start.services waiting: no answer",
         "03:10:10Z master-1 start.services waiting: no quorum",
     ]
@@ -103,11 +103,11 @@ def test_slow_transfer_is_printed_every_ten_seconds(screen: Screen) -> None:
     screen.reporter.phase("stage", "bring", ("master-1",))
     screen.reporter.step("master-1", "stage.push/master-1", "acting", "copy the snapshot")
     screen.lines()
-    said: list[str] = []
+    lines: list[str] = []
     for second in range(31):
         screen.reporter.transfer_progress("master-1", second * MIB, 1000 * MIB)
-        said += screen.tick(1)
-    assert said == [
+        lines += screen.tick(1)
+    assert lines == [
         "03:10:10Z master-1 stage.push 1% of 1000.0 MiB, 1.0 MiB/s, 16m30s left",
         "03:10:20Z master-1 stage.push 2% of 1000.0 MiB, 1.0 MiB/s, 16m20s left",
         "03:10:30Z master-1 stage.push 3% of 1000.0 MiB, 1.0 MiB/s, 16m10s left",
@@ -131,7 +131,7 @@ def test_rate_of_resumed_push_counts_only_moved_bytes(screen: Screen) -> None:
 
 
 def test_copy_without_a_step_ends_with_its_last_byte(screen: Screen) -> None:
-    """A snapshot that the laptop reads is part of no step."""
+    """Reading a snapshot on the laptop does not belong to any step."""
     screen.reporter.transfer_progress("laptop", 0, 10)
     screen.reporter.transfer_progress("laptop", 10, 10)
     assert screen.tick(60) == []
@@ -147,7 +147,7 @@ def test_new_step_resets_transfer(screen: Screen) -> None:
     assert screen.tick(30) == ["03:10:30Z master-1 keep.copy still acting: copy (30s)"]
 
 
-def test_text_of_hosts_stays_on_one_line(screen: Screen) -> None:
+def test_host_output_is_sanitised_to_one_line(screen: Screen) -> None:
     screen.reporter.step("master-1", "stop.unit.kublr/master-1", "failed", "a\nb\x1b[2J")
     screen.reporter.waiting("stop", {"master-2": "c\r\nd\x07"})
     screen.reporter.note("e\nf")
@@ -174,7 +174,7 @@ def test_closed_terminal_does_not_end_run(clock: ManualClock) -> None:
 
 
 def test_heartbeat_thread_runs_while_entered(clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It beats while the program waits for a host, and only while the reporter is entered."""
+    """The heartbeat continues while the command waits for a host, and stops when the reporter exits."""
     monkeypatch.setattr(plain, "BEAT_S", 0.01)
     screen = Screen(clock)
     with screen.reporter:

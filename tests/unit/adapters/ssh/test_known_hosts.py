@@ -1,4 +1,4 @@
-"""known_hosts files as editors save them."""
+"""known_hosts files are read in the encodings and line endings that editors produce."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which hosts get a sudo password before it is known to be right."""
+"""A sudo password is tried on one host before it is sent to the others."""
 
 from __future__ import annotations
 

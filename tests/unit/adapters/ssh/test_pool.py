@@ -1,4 +1,4 @@
-"""Hundreds of hosts at once: number of logins, order of waiting, time to close. No network, and virtual time."""
+"""Connecting to hundreds of hosts: concurrency, ordering and time to close, on a fake network in virtual time."""
 
 from __future__ import annotations
 
@@ -31,27 +31,27 @@ ONE_TRY = Timeouts(connect_tries=1)
 
 @dataclass
 class Network:
-    """Replaces ``asyncssh.connect``. A silent host never answers, neither at login nor at close."""
+    """A replacement for ``asyncssh.connect``. An unreachable host responds neither to a login nor to a close."""
 
     login_s: float = 0.01
-    silent_s: float = 0.0
-    silent: frozenset[str] = frozenset()
-    under_way: int = 0
-    most: int = 0
-    told: list[str] = field(default_factory=list)
+    timeout_s: float = 0.0
+    unreachable: frozenset[str] = frozenset()
+    active_logins: int = 0
+    peak_logins: int = 0
+    events: list[str] = field(default_factory=list)
 
     async def connect(self, address: str, port: int, **_: object) -> Connection:
-        self.under_way += 1
-        self.most = max(self.most, self.under_way)
+        self.active_logins += 1
+        self.peak_logins = max(self.peak_logins, self.active_logins)
         try:
-            if self.silent_s and address in self.silent:
-                await asyncio.sleep(self.silent_s)
-                self.told.append(f"gave up {address}")
+            if self.timeout_s and address in self.unreachable:
+                await asyncio.sleep(self.timeout_s)
+                self.events.append(f"gave up {address}")
                 raise TimeoutError
             await asyncio.sleep(self.login_s)
         finally:
-            self.under_way -= 1
-        self.told.append(f"opened {address}")
+            self.active_logins -= 1
+        self.events.append(f"opened {address}")
         return Connection(self, address)
 
 
@@ -72,16 +72,16 @@ class Connection:
         return False
 
     def close(self) -> None:
-        self.network.told.append(f"closing {self.address}")
+        self.network.events.append(f"closing {self.address}")
 
     async def wait_closed(self) -> None:
-        if self.address in self.network.silent:
+        if self.address in self.network.unreachable:
             await asyncio.Event().wait()
         await asyncio.sleep(self.network.login_s)
-        self.network.told.append(f"closed {self.address}")
+        self.network.events.append(f"closed {self.address}")
 
     def abort(self) -> None:
-        self.network.told.append(f"cut {self.address}")
+        self.network.events.append(f"cut {self.address}")
 
     async def create_process(self, *_: object, **__: object) -> None:
         raise asyncssh.ConnectionLost("no command runs here")
@@ -97,7 +97,7 @@ def inventory(names: Sequence[str], *, sudo: Sudo = Sudo.NEVER, jump: str | None
     return Inventory(format=1, cluster="many", distribution="kublr", policies=Policies(), hosts=tuple(hosts))
 
 
-def network_of(monkeypatch: pytest.MonkeyPatch, network: Network) -> Network:
+def install_network(monkeypatch: pytest.MonkeyPatch, network: Network) -> Network:
     monkeypatch.setattr(asyncssh, "connect", network.connect)
     return network
 
@@ -106,56 +106,56 @@ NAMES = [f"worker-{number}" for number in range(200)]
 
 
 async def test_logins_are_bounded_and_all_hosts_are_opened(monkeypatch: pytest.MonkeyPatch) -> None:
-    network = network_of(monkeypatch, Network())
-    async with ConnectionPool(inventory(NAMES), TEXTS, None) as fleet:
-        opened = await log_in_all(fleet, NAMES)
+    network = install_network(monkeypatch, Network())
+    async with ConnectionPool(inventory(NAMES), TEXTS, None) as pool:
+        opened = await log_in_all(pool, NAMES)
     assert list(opened) == NAMES and not any(isinstance(remote, Output) for remote in opened.values())
-    assert network.most == ssh.MAX_CONCURRENT_LOGINS
+    assert network.peak_logins == ssh.MAX_CONCURRENT_LOGINS
 
 
-def test_silent_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    """There are three times as many silent hosts as concurrent logins.
+def test_unreachable_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    """There are three times as many unreachable hosts as concurrent logins.
 
-    If each kept its slot until it is given up, the last host would come after most of them.
+    If each kept its slot until it timed out, the last host would have to wait for most of them.
     """
     monkeypatch.setattr(ssh, "SLOT_S", 0.02)
-    silent = frozenset(NAMES[: 3 * ssh.MAX_CONCURRENT_LOGINS])
-    network = network_of(monkeypatch, Network(silent=silent, silent_s=3.0))
+    unreachable = frozenset(NAMES[: 3 * ssh.MAX_CONCURRENT_LOGINS])
+    network = install_network(monkeypatch, Network(unreachable=unreachable, timeout_s=3.0))
 
-    async def story() -> dict[str, object]:
-        async with ConnectionPool(inventory(NAMES), TEXTS, None, timeouts=ONE_TRY) as fleet:
-            return dict(await log_in_all(fleet, NAMES))
+    async def scenario() -> dict[str, object]:
+        async with ConnectionPool(inventory(NAMES), TEXTS, None, timeouts=ONE_TRY) as pool:
+            return dict(await log_in_all(pool, NAMES))
 
-    opened = run_in_virtual_time(story())
-    assert {name for name, remote in opened.items() if isinstance(remote, Output)} == silent
-    assert network.told.index(f"opened {NAMES[-1]}") < network.told.index(f"gave up {NAMES[0]}")
+    opened = run_in_virtual_time(scenario())
+    assert {name for name, remote in opened.items() if isinstance(remote, Output)} == unreachable
+    assert network.events.index(f"opened {NAMES[-1]}") < network.events.index(f"gave up {NAMES[0]}")
 
 
 @pytest.mark.parametrize("sudo", [Sudo.NEVER, Sudo.AUTO], ids=["hosts", "logins that cannot become root"])
-def test_fifty_silent_hosts_are_closed_in_time_of_one(monkeypatch: pytest.MonkeyPatch, sudo: Sudo) -> None:
+def test_unreachable_hosts_are_closed_concurrently(monkeypatch: pytest.MonkeyPatch, sudo: Sudo) -> None:
     monkeypatch.setattr(ssh_line, "SSH_CLOSE_S", 0.2)
     names = NAMES[:50]
-    network = network_of(monkeypatch, Network(silent=frozenset(names)))
+    network = install_network(monkeypatch, Network(unreachable=frozenset(names)))
 
-    async def story() -> tuple[dict[str, object], float]:
+    async def scenario() -> tuple[dict[str, object], float]:
         loop = asyncio.get_running_loop()
-        async with ConnectionPool(inventory(names, sudo=sudo), TEXTS, None) as fleet:
-            opened = await log_in_all(fleet, names)
-            began = loop.time()
-        return dict(opened), loop.time() - began
+        async with ConnectionPool(inventory(names, sudo=sudo), TEXTS, None) as pool:
+            opened = await log_in_all(pool, names)
+            started_at = loop.time()
+        return dict(opened), loop.time() - started_at
 
-    opened, took_s = run_in_virtual_time(story())
+    opened, took_s = run_in_virtual_time(scenario())
     assert took_s < 2 * 0.2
     assert all(isinstance(remote, Output) for remote in opened.values()) == (sudo is Sudo.AUTO)
-    assert sum(told.startswith("cut ") for told in network.told) == 50
+    assert sum(event.startswith("cut ") for event in network.events) == 50
 
 
 async def test_bastion_is_closed_after_hosts_behind_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    network = network_of(monkeypatch, Network())
+    network = install_network(monkeypatch, Network())
     names = NAMES[:5]
-    async with ConnectionPool(inventory(names, sudo=Sudo.AUTO, jump="gate"), TEXTS, None) as fleet:
-        await fleet.open(names)
-    assert network.told.index("closing gate") > max(network.told.index(f"closed {name}") for name in names)
+    async with ConnectionPool(inventory(names, sudo=Sudo.AUTO, jump="gate"), TEXTS, None) as pool:
+        await pool.open(names)
+    assert network.events.index("closing gate") > max(network.events.index(f"closed {name}") for name in names)
 
 
 def test_known_hosts_file_is_read_once_for_all_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""Shells that wait on a host. That real ones do so is shown by the contract tests of Remote."""
+"""Shells that are started ahead of their use. The contract tests of Remote cover real shells."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from orchestrator.core.model.outcome import Failure
 
 
 @dataclass(eq=False)
-class Started:
-    """What `ReadyShells` needs of a process."""
+class FakeShell:
+    """The part of a process that `ReadyShells` uses."""
 
     closed: bool = False
 
@@ -26,19 +26,19 @@ class Started:
 
 @dataclass
 class Host:
-    """Starts shells, and counts them."""
+    """A fake host that records the shells that it starts."""
 
-    started: list[Started] = field(default_factory=list)
-    silent: bool = False
+    started: list[FakeShell] = field(default_factory=list)
+    unreachable: bool = False
 
     async def start(self) -> Any:
-        if self.silent:
+        if self.unreachable:
             raise SshError(Failure.UNREACHABLE, "no answer")
-        self.started.append(Started())
+        self.started.append(FakeShell())
         return self.started[-1]
 
 
-async def test_a_taken_shell_was_started_before_and_is_replaced() -> None:
+async def test_taken_shell_is_prestarted_and_replaced() -> None:
     host = Host()
     shells = ReadyShells(host.start)
     assert await shells.take() is None, "none is kept yet"
@@ -50,7 +50,7 @@ async def test_a_taken_shell_was_started_before_and_is_replaced() -> None:
     assert len(host.started) == 4
 
 
-async def test_shells_of_a_broken_connection_are_passed_over() -> None:
+async def test_closed_shells_are_skipped() -> None:
     host = Host()
     shells = ReadyShells(host.start)
     shells.keep(2)
@@ -60,8 +60,8 @@ async def test_shells_of_a_broken_connection_are_passed_over() -> None:
     assert taken is host.started[1]
 
 
-async def test_a_host_that_starts_none_gives_none() -> None:
-    shells = ReadyShells(Host(silent=True).start)
+async def test_unreachable_host_has_no_ready_shell() -> None:
+    shells = ReadyShells(Host(unreachable=True).start)
     shells.keep(2)
     assert await shells.take() is None
 

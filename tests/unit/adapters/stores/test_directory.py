@@ -1,4 +1,4 @@
-"""Backups on the laptop: whole or absent, readable by their owner only, and distinct from other files in the folder."""
+"""Backups in a local directory are stored atomically, private to their owner, and told apart from other files."""
 
 from __future__ import annotations
 
@@ -25,55 +25,55 @@ async def chunks(*pieces: bytes) -> AsyncIterator[bytes]:
         yield piece
 
 
-def facts() -> BackupMetadata:
-    view = masters(1, quorum=True)["master-1"]
-    return describe_backup(CLUSTER, AT, view, snapshot_facts(1, size_bytes=len(CONTENT)))
+def metadata() -> BackupMetadata:
+    host_facts = masters(1, quorum=True)["master-1"]
+    return describe_backup(CLUSTER, AT, host_facts, snapshot_facts(1, size_bytes=len(CONTENT)))
 
 
-def received(folder: BackupDirectory) -> str:
-    return asyncio.run(folder.spool.receive(NAME, chunks(CONTENT[:5], CONTENT[5:]), lambda _: None))
+def receive(directory: BackupDirectory) -> str:
+    return asyncio.run(directory.spool.receive(NAME, chunks(CONTENT[:5], CONTENT[5:]), lambda _: None))
 
 
-def kept(folder: BackupDirectory) -> Path:
-    return Path(asyncio.run(folder.store(NAME, folder.spool.part_path(NAME), facts(), lambda _: None)))
+def store(directory: BackupDirectory) -> Path:
+    return Path(asyncio.run(directory.store(NAME, directory.spool.part_path(NAME), metadata(), lambda _: None)))
 
 
-def found(folder: BackupDirectory, cluster: str = CLUSTER) -> tuple[StoredBackup, ...]:
-    return asyncio.run(folder.list_backups(cluster))
+def list_backups(directory: BackupDirectory, cluster: str = CLUSTER) -> tuple[StoredBackup, ...]:
+    return asyncio.run(directory.list_backups(cluster))
 
 
-def test_backup_exists_only_when_whole(tmp_path: Path) -> None:
-    folder = BackupDirectory(tmp_path / "new" / "folder")
-    assert received(folder) == sha256(CONTENT).hexdigest()
-    assert found(folder) == ()
-    path = kept(folder)
+def test_backup_is_listed_only_when_complete(tmp_path: Path) -> None:
+    directory = BackupDirectory(tmp_path / "new" / "backups")
+    assert receive(directory) == sha256(CONTENT).hexdigest()
+    assert list_backups(directory) == ()
+    path = store(directory)
     assert path.read_bytes() == CONTENT
-    assert [it.name for it in found(folder) if it.good] == [NAME]
-    assert {file.stat().st_mode & 0o777 for file in folder.path.iterdir()} == {0o600}
-    assert folder.path.stat().st_mode & 0o777 == 0o700
-    assert found(folder, "prod") == ()
-    asyncio.run(folder.remove(f"{NAME}.db"))
-    assert list(folder.path.iterdir()) == []
+    assert [backup.name for backup in list_backups(directory) if backup.good] == [NAME]
+    assert {file.stat().st_mode & 0o777 for file in directory.path.iterdir()} == {0o600}
+    assert directory.path.stat().st_mode & 0o777 == 0o700
+    assert list_backups(directory, "prod") == ()
+    asyncio.run(directory.remove(f"{NAME}.db"))
+    assert list(directory.path.iterdir()) == []
 
 
-def test_cut_backup_or_backup_without_facts_is_not_good(tmp_path: Path) -> None:
-    folder = BackupDirectory(tmp_path)
-    received(folder)
-    path = kept(folder)
+def test_truncated_backup_or_missing_metadata_is_not_good(tmp_path: Path) -> None:
+    directory = BackupDirectory(tmp_path)
+    receive(directory)
+    path = store(directory)
     path.write_bytes(CONTENT[:-1])
-    assert [it.good for it in found(folder)] == [False]
+    assert [backup.good for backup in list_backups(directory)] == [False]
     path.write_bytes(CONTENT)
     path.with_suffix(".json").unlink()
-    assert [it.good for it in found(folder)] == [False]
+    assert [backup.good for backup in list_backups(directory)] == [False]
 
 
-def test_backup_from_a_private_folder_is_copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A full disk leaves no part of it."""
-    folder, private = BackupDirectory(tmp_path / "backups"), BackupDirectory(tmp_path / "private")
-    received(private)
+def test_backup_from_private_directory_is_copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A full disk leaves no partial file behind."""
+    directory, private = BackupDirectory(tmp_path / "backups"), BackupDirectory(tmp_path / "private")
+    receive(private)
 
     def keep() -> str:
-        return asyncio.run(folder.store(NAME, private.spool.part_path(NAME), facts(), lambda _: None))
+        return asyncio.run(directory.store(NAME, private.spool.part_path(NAME), metadata(), lambda _: None))
 
     def fill(*_: object) -> None:
         raise OSError(errno.ENOSPC, "disk full")
@@ -82,27 +82,27 @@ def test_backup_from_a_private_folder_is_copied(tmp_path: Path, monkeypatch: pyt
         patch.setattr("shutil.copyfileobj", fill)
         with pytest.raises(UsageError, match="disk full"):
             keep()
-    assert list(folder.path.iterdir()) == []
+    assert list(directory.path.iterdir()) == []
     assert Path(keep()).read_bytes() == CONTENT
-    assert {path.stat().st_mode & 0o777 for path in folder.path.iterdir()} == {0o600}
-    assert [it.good for it in found(folder)] == [True]
+    assert {path.stat().st_mode & 0o777 for path in directory.path.iterdir()} == {0o600}
+    assert [backup.good for backup in list_backups(directory)] == [True]
 
 
 def test_discard_removes_part_file(tmp_path: Path) -> None:
-    folder = BackupDirectory(tmp_path)
-    received(folder)
-    folder.spool.discard(NAME)
-    folder.spool.discard(NAME)
+    directory = BackupDirectory(tmp_path)
+    receive(directory)
+    directory.spool.discard(NAME)
+    directory.spool.discard(NAME)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_folder_that_cannot_be_created_is_refused(tmp_path: Path) -> None:
+def test_directory_that_cannot_be_created_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    with pytest.raises(UsageError, match=r"cannot write .*/file/folder: Not a directory"):
-        BackupDirectory(tmp_path / "file" / "folder")
+    with pytest.raises(UsageError, match=r"cannot write .*/file/backups: Not a directory"):
+        BackupDirectory(tmp_path / "file" / "backups")
 
 
-async def test_local_snapshot_is_read_with_its_facts(tmp_path: Path) -> None:
+async def test_local_snapshot_is_read_with_its_metadata(tmp_path: Path) -> None:
     path = tmp_path / "a.db"
     path.write_bytes(b"content")
     snapshot = LocalSnapshot(path)

@@ -1,4 +1,4 @@
-"""A snapshot on the laptop's disk: errors between the file and its bytes."""
+"""Errors when opening a local snapshot file."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from orchestrator.etcd.snapshot import SnapshotError
 
 
 @pytest.mark.parametrize("name", ["absent.db", "."])
-def test_unreadable_file(tmp_path: Path, name: str) -> None:
+def test_unreadable_file_is_a_usage_error(tmp_path: Path, name: str) -> None:
     path = tmp_path / name
     with pytest.raises(UsageError, match=f"cannot read the snapshot {path}") as raised:
         open_snapshot(path)

@@ -1,4 +1,4 @@
-"""`status` logs in to hundreds of workers only if the run may have come to them."""
+"""`status` connects to the workers, possibly hundreds, only if the run may have reached them."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from tests.unit.app.recorded_hosts import Recorded
 @pytest.mark.parametrize(
     ("step", "opened"), [("claim.take", False), ("start.lift", False), ("api.proven", True), ("release.claim", True)]
 )
-def test_workers_are_asked_once_their_phase_may_have_begun(step: str, opened: bool) -> None:
-    made = plan()
-    assert step in {it.name for phase in made.phases for it in phase.steps}
-    acts = f"act {step} 1 ended 0"
+def test_workers_are_queried_once_their_phase_may_have_started(step: str, opened: bool) -> None:
+    run_plan = plan()
+    assert step in {planned_step.name for phase in run_plan.phases for planned_step in phase.steps}
+    records = f"act {step} 1 ended 0"
 
     async def log_in(names: Sequence[str]) -> Connections:
-        return Connections({name: cast(Remote, Recorded(made, {"acts": acts})) for name in names})
+        return Connections({name: cast(Remote, Recorded(run_plan, {"acts": records})) for name in names})
 
     async def work() -> Cluster:
         masters = await log_in([host.name for host in inventory().masters])
         cluster = Cluster(inventory(), KUBLR, scripts(), masters, SystemClock(), cast(Reporter, None), log_in=log_in)
-        found = await find_run_and_plan(cluster, RUN)
-        assert found and found[0].records.keys() == cluster.connections.hosts
+        loaded = await find_run_and_plan(cluster, RUN)
+        assert loaded and loaded[0].records.keys() == cluster.connections.hosts
         return cluster
 
     names = asyncio.run(work()).connections.hosts

@@ -22,24 +22,24 @@ from tests.support import builders
 
 @dataclass
 class Master:
-    """A host that has the run's snapshot, or does not have it."""
+    """A fake master that may or may not have the run's snapshot."""
 
-    has_it: bool
-    asked: list[Command] = field(default_factory=list)
+    has_snapshot: bool
+    queries: list[Command] = field(default_factory=list)
 
     async def query(self, command: Command) -> Output:
-        self.asked.append(command)
-        return Output(0 if self.has_it else 1)
+        self.queries.append(command)
+        return Output(0 if self.has_snapshot else 1)
 
 
 def run_without_its_file(strategy: StrategyName) -> Plan:
     tool = RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.16")
-    views = {name: builders.altered(view, tools=(tool,)) for name, view in builders.masters(3).items()}
-    plan = builders.plan(views=views, strategy=strategy)
+    facts_by_host = {name: builders.altered(facts, tools=(tool,)) for name, facts in builders.masters(3).items()}
+    plan = builders.plan(views=facts_by_host, strategy=strategy)
     return plan.model_copy(update={"snapshot_path": "/gone/backup.db"})
 
 
-def resumed(plan: Plan, masters: dict[str, Master]) -> PushSources:
+def push_sources_on_resume(plan: Plan, masters: dict[str, Master]) -> PushSources:
     cluster = Cluster(
         inventory=plan.inventory,
         distro=KUBLR,
@@ -59,20 +59,20 @@ def push_of(plan: Plan) -> Push:
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
 def test_missing_local_snapshot_comes_from_master_that_has_it(strategy: StrategyName) -> None:
     plan = run_without_its_file(strategy)
-    masters = {name: Master(has_it=name == "master-2") for name in plan.masters}
+    masters = {name: Master(has_snapshot=name == "master-2") for name in plan.masters}
     push = push_of(plan)
-    source = asyncio.run(resumed(plan, masters).open(push))
+    source = asyncio.run(push_sources_on_resume(plan, masters).open(push))
     assert source.size_bytes == push.size_bytes
-    assert [len(masters[name].asked) for name in ("master-1", "master-2", "master-3")] == [1, 1, 0]
-    assert masters["master-2"].asked[0].values["sha256"] == push.sha256
-    assert masters["master-2"].asked[0].values["path"].endswith(f"/{plan.run}/snapshot.db")
+    assert [len(masters[name].queries) for name in ("master-1", "master-2", "master-3")] == [1, 1, 0]
+    assert masters["master-2"].queries[0].values["sha256"] == push.sha256
+    assert masters["master-2"].queries[0].values["path"].endswith(f"/{plan.run}/snapshot.db")
 
 
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
 def test_missing_local_snapshot_on_no_master_is_refused(strategy: StrategyName) -> None:
     plan = run_without_its_file(strategy)
-    masters = {name: Master(has_it=False) for name in plan.masters}
+    masters = {name: Master(has_snapshot=False) for name in plan.masters}
     with pytest.raises(
         UsageError, match="neither on this laptop nor intact on a master: resume with `--snapshot FILE`"
     ):
-        asyncio.run(resumed(plan, masters).open(push_of(plan)))
+        asyncio.run(push_sources_on_resume(plan, masters).open(push_of(plan)))

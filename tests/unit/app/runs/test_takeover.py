@@ -1,4 +1,4 @@
-"""The wait for a silent holder ends, whatever the masters say of it."""
+"""The wait for a stale heartbeat is bounded, whatever the masters report."""
 
 from __future__ import annotations
 
@@ -18,23 +18,28 @@ from tests.support.builders import RUN, inventory, plan, scripts
 from tests.unit.app.recorded_hosts import Recorded
 
 
-class FewSleeps(SystemClock):
+class BoundedClock(SystemClock):
     slept = 0
 
     async def sleep(self, seconds: float) -> None:
         self.slept += 1
-        assert self.slept < 10, "it waits without end"
+        assert self.slept < 10, "the wait is unbounded"
 
 
 @pytest.mark.parametrize("silent_s", ["0", "30", "-3600"])
-async def test_silence_that_does_not_grow_is_not_waited_for(silent_s: str) -> None:
-    made, claim = (
+async def test_wait_stops_if_heartbeat_age_does_not_grow(silent_s: str) -> None:
+    run_plan, claim = (
         plan(),
         f'{{"run":"{RUN}","attempt":"1-a1b2c3","laptop":"other","taken_at_utc":"2026-11-22T03:10:07Z"}}',
     )
-    host = cast(Remote, Recorded(made, {"claim": claim, "silent_s": silent_s}))
+    host = cast(Remote, Recorded(run_plan, {"claim": claim, "silent_s": silent_s}))
     cluster = Cluster(
-        inventory(), KUBLR, scripts(), Connections(dict.fromkeys(made.masters, host)), FewSleeps(), QuietReporter()
+        inventory(),
+        KUBLR,
+        scripts(),
+        Connections(dict.fromkeys(run_plan.masters, host)),
+        BoundedClock(),
+        QuietReporter(),
     )
     with pytest.raises(LockedError, match="is in progress on other"):
-        await wait_for_stale_heartbeat(cluster, LoadedRun(cluster, await require_run(cluster, RUN), made))
+        await wait_for_stale_heartbeat(cluster, LoadedRun(cluster, await require_run(cluster, RUN), run_plan))

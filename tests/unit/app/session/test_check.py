@@ -1,4 +1,4 @@
-"""A check shows what it finds on the hosts that answer, whatever the others do."""
+"""`check` reports its findings for reachable hosts even if others are unreachable."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.unit.distros.recordings import recorded
 
 
 class Recorded:
-    """A host that answers every look with what a real master said."""
+    """A host that responds to every query with the recorded facts of a real master."""
 
     async def query(self, _: Command) -> Output:
         return Output(0, facts_text(recorded("master")).encode())
@@ -30,10 +30,10 @@ class Recorded:
 
 class Quiet:
     def note(self, _: str) -> None:
-        """Says nothing."""
+        """Discard the note."""
 
 
-def checked(failure: Failure, *, all_must_answer: bool) -> PreflightResult:
+def preflight(failure: Failure, *, all_must_answer: bool) -> PreflightResult:
     opened: dict[str, Remote | Output] = {
         "master-1": cast(Remote, Recorded()),
         "master-2": Output(None, failure=failure, detail="no route"),
@@ -44,19 +44,21 @@ def checked(failure: Failure, *, all_must_answer: bool) -> PreflightResult:
 
 
 @pytest.mark.parametrize(("failure", "error"), [(Failure.UNREACHABLE, UnreachableError), (Failure.LOGIN, LoginError)])
-def test_a_silent_master_hides_nothing(failure: Failure, error: type[OrchestratorError]) -> None:
-    found = checked(failure, all_must_answer=False)
-    names = {(it.host, it.name): it.severity for it in found.findings}
-    assert names["master-2", "no-answer"] is Severity.BLOCK
-    assert names["worker-1", "worker-silent"] is Severity.WARN
-    assert ("master-1", "clock") in names  # recorded long ago: what the others say is still checked
+def test_unreachable_master_does_not_hide_other_findings(failure: Failure, error: type[OrchestratorError]) -> None:
+    result = preflight(failure, all_must_answer=False)
+    severities = {(finding.host, finding.name): finding.severity for finding in result.findings}
+    assert severities["master-2", "no-answer"] is Severity.BLOCK
+    assert severities["worker-1", "worker-silent"] is Severity.WARN
+    assert ("master-1", "clock") in severities  # recorded long ago: what the others say is still checked
     with pytest.raises(error):
-        found.observation.require_reachable(inventory(2, 1))
+        result.observation.require_reachable(inventory(2, 1))
 
 
 def test_a_slow_master_has_its_own_finding() -> None:
     (finding,) = (
-        found for found in checked(Failure.TIMEOUT, all_must_answer=False).findings if found.host == "master-2"
+        candidate
+        for candidate in preflight(Failure.TIMEOUT, all_must_answer=False).findings
+        if candidate.host == "master-2"
     )
     assert (finding.name, "--host-timeout" in finding.remedy, "--without" in finding.remedy) == (
         "slow-host",
@@ -67,4 +69,4 @@ def test_a_slow_master_has_its_own_finding() -> None:
 
 def test_a_plan_needs_every_master() -> None:
     with pytest.raises(UnreachableError):
-        checked(Failure.UNREACHABLE, all_must_answer=True)
+        preflight(Failure.UNREACHABLE, all_must_answer=True)

@@ -1,4 +1,4 @@
-"""Whom a command logs in to."""
+"""Which hosts a command connects to."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from orchestrator.errors import UsageError
 from tests.support.builders import inventory
 
 
-async def test_nobody_waits_for_the_login_to_a_late_master() -> None:
+async def test_late_master_is_not_connected() -> None:
     async with open_cluster(inventory(1, 0), QuietReporter(), late=["master-1"]) as cluster:
-        answer = cluster.connections.failures["master-1"]
-        assert isinstance(answer, Output) and "not asked" in answer.detail
+        failure = cluster.connections.failures["master-1"]
+        assert isinstance(failure, Output) and "not asked" in failure.detail
         cluster.require_masters_connected()
 
 

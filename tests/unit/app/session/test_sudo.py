@@ -31,30 +31,30 @@ class Keyboard:
     def echoes(self) -> bool:
         return bool(termios.tcgetattr(self.window)[tty.LFLAG] & termios.ECHO)
 
-    async def asked(self, passwords: SudoPasswords, host: str) -> asyncio.Task[str]:
-        question = asyncio.create_task(passwords.password_for(host))
+    async def start_prompt(self, passwords: SudoPasswords, host: str) -> asyncio.Task[str]:
+        prompt = asyncio.create_task(passwords.password_for(host))
         await asyncio.sleep(0)
-        assert not question.done(), "nobody was asked"
+        assert not prompt.done(), "no prompt was shown"
         assert not self.echoes
-        return question
+        return prompt
 
     async def answer(self, passwords: SudoPasswords, host: str, keys: str) -> str:
-        question = await self.asked(passwords, host)
+        prompt = await self.start_prompt(passwords, host)
         os.write(self.window, keys.encode())
-        return await question
+        return await prompt
 
 
 @pytest.fixture
 def keyboard(monkeypatch: pytest.MonkeyPatch) -> Iterator[Keyboard]:
-    window, program = pty.openpty()
+    window, child_fd = pty.openpty()
     monkeypatch.delenv(PASSWORD_FILE_ENV_VAR, raising=False)
-    with os.fdopen(program) as stdin:
+    with os.fdopen(child_fd) as stdin:
         monkeypatch.setattr("sys.stdin", stdin)
         yield Keyboard(window)
     os.close(window)
 
 
-async def test_each_host_is_asked_for(keyboard: Keyboard) -> None:
+async def test_each_host_gets_its_own_prompt(keyboard: Keyboard) -> None:
     passwords = SudoPasswords(inventory())
     assert await keyboard.answer(passwords, "master-1", " of masters \n") == " of masters "
     assert await keyboard.answer(passwords, "master-2", "\n") == " of masters "
@@ -76,15 +76,15 @@ async def test_only_declared_hosts_share_a_password(keyboard: Keyboard) -> None:
     assert await passwords.password_for("master-2") == "shared"
 
 
-async def test_interrupt_ends_the_question_and_restores_the_echo(keyboard: Keyboard) -> None:
-    question = await keyboard.asked(SudoPasswords(inventory()), "master-1")
-    question.cancel()
-    await asyncio.wait([question])
+async def test_interrupt_cancels_prompt_and_restores_echo(keyboard: Keyboard) -> None:
+    prompt = await keyboard.start_prompt(SudoPasswords(inventory()), "master-1")
+    prompt.cancel()
+    await asyncio.wait([prompt])
     assert keyboard.echoes
 
 
-async def read(monkeypatch: pytest.MonkeyPatch, place: Path, host: str = "master-1") -> str:
-    monkeypatch.setenv(PASSWORD_FILE_ENV_VAR, str(place))
+async def read(monkeypatch: pytest.MonkeyPatch, location: Path, host: str = "master-1") -> str:
+    monkeypatch.setenv(PASSWORD_FILE_ENV_VAR, str(location))
     return await SudoPasswords(inventory()).password_for(host)
 
 
@@ -109,14 +109,14 @@ async def test_only_declared_hosts_get_the_file(monkeypatch: pytest.MonkeyPatch,
         await declared_for_masters().password_for("worker-1")
 
 
-async def test_folder_gives_each_host_its_own_password(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_directory_gives_each_host_its_own_password(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     private(tmp_path / "master-1", "secret\n")
     assert await read(monkeypatch, tmp_path) == "secret"
     with pytest.raises(LoginError, match="worker-1: No such file or directory"):
         await read(monkeypatch, tmp_path, "worker-1")
 
 
-async def test_file_that_is_not_text_is_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_binary_password_file_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (tmp_path / "key").write_bytes(b"\xff\xfe")
     with pytest.raises(LoginError, match="not text"):
         await read(monkeypatch, tmp_path / "key")

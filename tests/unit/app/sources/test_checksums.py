@@ -28,7 +28,7 @@ SUM, OTHER = hashlib.sha256(b"data").hexdigest(), "0" * 64
         f"SHA2-256(a b.db)= {SUM}\n",
     ],
 )
-def test_every_form_is_verified(text: str, encoding: str, tmp_path: Path) -> None:
+def test_every_checksum_format_is_verified(text: str, encoding: str, tmp_path: Path) -> None:
     path = tmp_path / "a b.db"
     Path(f"{path}.sha256").write_bytes(text.encode(encoding))
     path.write_bytes(b"data")
@@ -39,13 +39,15 @@ def test_every_form_is_verified(text: str, encoding: str, tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("text", ["", "nonsense", f"{OTHER}  b.db\n{OTHER}  c.db\n"])
-def test_a_file_without_the_sum_is_a_warning(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_checksum_file_without_matching_entry_is_a_warning(
+    text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "a.db.sha256").write_text(text)
     verify_local_checksum(tmp_path / "a.db", QuietReporter())
     assert "warning: not checked" in capsys.readouterr().err
 
 
-def test_commands_without_a_cluster_verify_it(tmp_path: Path) -> None:
+def test_standalone_commands_verify_checksum(tmp_path: Path) -> None:
     (tmp_path / "a.db").write_bytes(b"data")
     (tmp_path / "a.db.sha256").write_text(OTHER)
     with (

@@ -1,4 +1,4 @@
-"""What is too heavy to parse stops only the host that sends it."""
+"""A response that is too expensive to parse fails only the host that sent it."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ HEAVY = LIGHT + b"\n" * 1_000_000
 
 @dataclass(frozen=True)
 class Master:
-    """A host with one file, and with objects of which no two fit into an answer."""
+    """A host with one file, and with objects so large that a response can hold only one."""
 
     file: bytes = b""
     name: str = "master"
@@ -39,8 +39,8 @@ class Master:
 
     async def query(self, command: Command) -> Output:
         _, _, path, *more = command.values["requests"].split()
-        said = facts_text({"readyz": "ok", "answers": f'{{"path":"{path}"}}200'})
-        return Output(None, failure=Failure.TOO_LONG) if more else Output(0, said.encode())
+        output = facts_text({"readyz": "ok", "answers": f'{{"path":"{path}"}}200'})
+        return Output(None, failure=Failure.TOO_LONG) if more else Output(0, output.encode())
 
 
 def cluster_with(files: dict[str, bytes]) -> Cluster:
@@ -55,10 +55,10 @@ def cluster_with(files: dict[str, bytes]) -> Cluster:
 
 
 @pytest.mark.parametrize("others", [LIGHT, HEAVY, HEAVY + b" "], ids=["light", "the same", "as heavy"])
-async def test_heavy_plan_is_read_if_the_others_have_one(others: bytes) -> None:
+async def test_heavy_plan_is_read_only_if_other_masters_have_heavy_plans(others: bytes) -> None:
     files = {"master-1": HEAVY, "master-2": others, "master-3": others}
-    told = {name: sha256(file).hexdigest() for name, file in files.items()}
-    plans = await read_plans(cluster_with(files), PLAN.run, told)
+    hashes = {name: sha256(file).hexdigest() for name, file in files.items()}
+    plans = await read_plans(cluster_with(files), PLAN.run, hashes)
     assert list(plans.values()) == [None if others is LIGHT else PLAN, PLAN, PLAN]
 
 
@@ -67,9 +67,11 @@ async def test_heavy_file_is_refused() -> None:
         await read_text(cast(Remote, Master(HEAVY)), "attempt")
 
 
-async def test_large_objects_come_in_several_answers() -> None:
+async def test_large_objects_are_fetched_in_separate_batches() -> None:
     api, paths = (
         HostApiClient(cluster_with({"master-1": b""}), "master-1", ApiAccess(6443, ("::1",), "/conf")),
         ["/a", "/b", "/c"],
     )
-    assert [it.body["path"] for it in await api.send_requests([ApiRequest("GET", path) for path in paths])] == paths
+    assert [
+        response.body["path"] for response in await api.send_requests([ApiRequest("GET", path) for path in paths])
+    ] == paths

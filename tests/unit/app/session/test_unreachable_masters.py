@@ -1,4 +1,4 @@
-"""A master that does not answer stops neither `backup` nor `salvage`, but `schedule`. All name it."""
+"""An unreachable master blocks `backup schedule`, but not `backup` or `salvage`. All three report it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.unit.distros.recordings import recorded
 
 
 class Master:
-    """A host without etcd, or one whose look fails."""
+    """A host that has no etcd, or whose queries fail."""
 
     def __init__(self, *, fails: bool) -> None:
         self.fails = fails
@@ -48,12 +48,12 @@ def cluster() -> Cluster:
     return Cluster(builders.inventory(), KUBLR, builders.scripts(), connections(opened), SystemClock(), QuietReporter())
 
 
-async def test_salvage_goes_on_with_the_others(tmp_path: Path) -> None:
+async def test_salvage_continues_with_other_masters(tmp_path: Path) -> None:
     with pytest.raises(OrchestratorError, match=r"nothing salvaged: master-1: .*I/O error; master-3: login refused"):
         await salvage(cluster(), tmp_path / "a.db", None)
 
 
-async def test_backup_goes_on_with_the_others(tmp_path: Path) -> None:
+async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
     store = BackupDirectory(tmp_path)
     with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no answer: login refused"):
         await back_up(
@@ -61,22 +61,22 @@ async def test_backup_goes_on_with_the_others(tmp_path: Path) -> None:
         )
 
 
-async def test_no_schedule_is_planned_without_the_present_one() -> None:
+async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
     class NoTimers:
         async def query(self, command: Command) -> Output:
             if command.argv[0] == "observe/timer.sh":
                 return Output(None, failure=Failure.TIMEOUT, detail="no answer in time")
             return Output(0, facts_text(recorded("master")).encode())
 
-    alone = replace(
+    single_master = replace(
         cluster(), inventory=builders.inventory(1, 0), connections=Connections({"master-1": cast(Remote, NoTimers())})
     )
     with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
-        await plan_schedule(alone, None, Path("prod-1.yml"))
+        await plan_schedule(single_master, None, Path("prod-1.yml"))
 
 
-def test_result_of_salvage_names_who_was_not_asked() -> None:
+def test_salvage_result_names_unreachable_masters() -> None:
     facts = describe_backup("prod-1", "2026-11-23T03:00:07Z", builders.masters()["master-1"], builders.snapshot_facts())
-    silent = {"master-3": "login refused"}
-    assert "may have newer writes: login refused" in dict(salvage_lines("a.db", facts, (), {}, silent))["master-3"]
-    assert salvage_json("a.db", facts, (), {}, silent).silent == silent
+    unreachable = {"master-3": "login refused"}
+    assert "may have newer writes: login refused" in dict(salvage_lines("a.db", facts, (), {}, unreachable))["master-3"]
+    assert salvage_json("a.db", facts, (), {}, unreachable).silent == unreachable

@@ -1,4 +1,4 @@
-"""What hosts of every distribution print."""
+"""Parsing of the facts that hosts of every distribution report."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ fd000000000000000000000000000002 04 40 00 82     eth0
 """
 
 
-def test_ipv6_addresses_of_a_link_are_left_out() -> None:
+def test_link_local_ipv6_addresses_are_ignored() -> None:
     assert parse_own_addresses(TRIE, IF_INET6) == {"10.20.0.11", "127.0.0.1", "::1", "fd00::2"}
 
 
@@ -46,14 +46,14 @@ eth0	0000140A	00000000	0001	0	0	0	00FFFFFF	0	0	0
 """
 
 
-def test_addresses_in_the_network_of_the_default_route() -> None:
+def test_routed_addresses_are_in_network_of_default_route() -> None:
     own = frozenset(("127.0.0.1", "172.17.0.1", "10.20.0.11", "fd00::2"))
     assert parse_routed_addresses(ROUTES, own) == {"10.20.0.11"}
     assert parse_routed_addresses("", own) == frozenset()
 
 
 @pytest.mark.parametrize(
-    ("shown", "state"),
+    ("output", "state"),
     [
         ("Id=docker.service\nLoadState=loaded\nActiveState=active\n", "active"),
         ("Id=docker.service\nLoadState=loaded\nActiveState=inactive\n", "inactive"),
@@ -62,21 +62,21 @@ def test_addresses_in_the_network_of_the_default_route() -> None:
         ("Id=docker.service\nLoadState=masked\nActiveState=inactive\n", "masked"),
     ],
 )
-def test_states_of_a_unit(shown: str, state: str) -> None:
+def test_unit_state_is_parsed(output: str, state: str) -> None:
     other = "Id=other.service\nLoadState=loaded\nActiveState=active\nFragmentPath=/x=y\n"
-    assert parse_units(f"{other}\n{shown}") == {"other.service": "active", "docker.service": state}
+    assert parse_units(f"{other}\n{output}") == {"other.service": "active", "docker.service": state}
 
 
-def test_no_units() -> None:
+def test_empty_or_failed_output_has_no_units() -> None:
     assert parse_units("") == {}
     assert parse_units("Failed to connect to bus: No such file or directory\n") == {}
 
 
-def test_a_name_may_have_several_addresses() -> None:
+def test_name_resolves_to_several_addresses() -> None:
     assert parse_names("a 10.0.0.1\nb fd00::1\na 10.0.0.2\nc\n") == {"a": ("10.0.0.1", "10.0.0.2"), "b": ("fd00::1",)}
 
 
-def test_what_a_master_trusts() -> None:
+def test_certificates_shared_files_and_encryption_keys_are_parsed() -> None:
     names = "DNS:etcd0.kublr.local, IP Address:10.20.0.11"
     trust = parse_trust(
         {
@@ -85,16 +85,20 @@ def test_what_a_master_trusts() -> None:
             "encryption_keys": '  - aescbc:\n    - name: key2\n    - name: "key1"\n  - identity:\n',
         }
     )
-    (shown,) = trust.certificates
-    assert (shown.path, shown.state, shown.ends) == ("/pki/peer.crt", "soon", "Nov 28 10:00:00 2026 GMT")
-    assert shown.names == {"etcd0.kublr.local", "10.20.0.11"}
+    (certificate,) = trust.certificates
+    assert (certificate.path, certificate.state, certificate.ends) == (
+        "/pki/peer.crt",
+        "soon",
+        "Nov 28 10:00:00 2026 GMT",
+    )
+    assert certificate.names == {"etcd0.kublr.local", "10.20.0.11"}
     assert trust.files == {"/pki/ca.crt": "aa", "/pki/a key.pub": "bb"}
     assert trust.encryption_keys == ("aescbc key2", "aescbc key1", "identity")
     assert parse_trust({}).encryption_keys is None
     assert parse_trust({"encryption_keys": ""}).encryption_keys == ()
 
 
-def test_versions_of_old_and_new_programs() -> None:
-    told = "systemd 219\nstat (GNU coreutils) 8.22\nflock from util-linux 2.23.2\n"
-    assert parse_versions(told) == {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
+def test_versions_of_old_and_new_tools_are_parsed() -> None:
+    output = "systemd 219\nstat (GNU coreutils) 8.22\nflock from util-linux 2.23.2\n"
+    assert parse_versions(output) == {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
     assert parse_versions("systemd 252 (252.39-1~deb12u1)\nBusyBox v1.36.1\n") == {"systemd": (252, 0)}

@@ -4,7 +4,7 @@ import pytest
 
 from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
 from tests.unit.distros.kubeadm_host import manifest, read
-from tests.unit.distros.pods import FOLDER, part
+from tests.unit.distros.pods import MANIFEST_DIR, part
 
 EVENTS = manifest(DATA="/var/lib/events").replace(":2379", ":2389").replace(":2380", ":2390")
 SERVERS = ("--etcd-servers=https://127.0.0.1:2379", "--etcd-servers-overrides=/events#https://127.0.0.1:2389")
@@ -20,19 +20,19 @@ peer-transport-security: {cert-file: /config/peer.crt, client-cert-file: /config
 """
 
 
-def names(view):
-    return [fault.name for fault in view.faults]
+def fault_names(facts):
+    return [fault.name for fault in facts.faults]
 
 
 def test_second_etcd_is_named_and_left_alone():
-    view = read({"etcd-events.yaml": EVENTS, **API})
-    assert (view.member.config.data, names(view)) == ("/var/lib/etcd", ["second-etcd"])
-    assert manifest_names(view.pods, ControlPlaneComponent.ETCD) == ("etcd.yaml",)
+    facts = read({"etcd-events.yaml": EVENTS, **API})
+    assert (facts.member.config.data, fault_names(facts)) == ("/var/lib/etcd", ["second-etcd"])
+    assert manifest_names(facts.pods, ControlPlaneComponent.ETCD) == ("etcd.yaml",)
 
 
 def test_main_etcd_is_found_while_a_run_has_moved_it_away():
-    view = read({"etcd.yaml": EVENTS, f"{FOLDER}.kr-r1/main.yaml": manifest(), **API})
-    assert view.member.config.data == "/var/lib/etcd"
+    facts = read({"etcd.yaml": EVENTS, f"{MANIFEST_DIR}.kr-r1/main.yaml": manifest(), **API})
+    assert facts.member.config.data == "/var/lib/etcd"
 
 
 def test_events_store_alone_is_not_the_member():
@@ -41,9 +41,9 @@ def test_events_store_alone_is_not_the_member():
 
 @pytest.mark.parametrize("files", [{"etcd-events.yaml": EVENTS}, {"etcd.bak": manifest(DATA="/old"), **API}])
 def test_ambiguous_member_is_refused_without_an_override(files):
-    view = read(files)
-    assert view.member.config is None
-    assert [fault.can_override for fault in view.faults if fault.name == "etcd-ambiguous"] == [False]
+    facts = read(files)
+    assert facts.member.config is None
+    assert [fault.can_override for fault in facts.faults if fault.name == "etcd-ambiguous"] == [False]
 
 
 def test_manifests_that_kubelet_does_not_read_block():

@@ -1,4 +1,4 @@
-"""Why a host cannot be reached, in words that people use."""
+"""Connection errors are described in plain words."""
 
 from __future__ import annotations
 
@@ -32,19 +32,19 @@ UNUSED = cast(HostKeyCheck, None)
             socket.gaierror(socket.EAI_NONAME, "Name or service not known"),
             "cannot resolve the address: Name or service",
         ),
-        (TimeoutError(), "no answer in time"),
+        (TimeoutError(), "no response in time"),
         (OSError("odd"), "odd"),
     ],
 )
 def test_network_error_in_plain_words(error: Exception, words: str) -> None:
-    failure, why = _classify_login_error(error, UNUSED)
+    failure, reason = _classify_login_error(error, UNUSED)
     assert failure is Failure.UNREACHABLE
-    assert why.startswith(words)
-    assert "Errno" not in why
+    assert reason.startswith(words)
+    assert "Errno" not in reason
 
 
 def test_port_of_ipv6_address_is_outside_of_brackets() -> None:
-    def shown(address: str) -> str:
+    def format_endpoint(address: str) -> str:
         return str(Endpoint("m1", address, 22, "", (), (), address, (), "", "", (), None))
 
-    assert (shown("::1"), shown("10.0.0.1")) == ("[::1]:22", "10.0.0.1:22")
+    assert (format_endpoint("::1"), format_endpoint("10.0.0.1")) == ("[::1]:22", "10.0.0.1:22")

@@ -1,4 +1,4 @@
-"""A failed question about an owner or a dependency is not taken for an answer."""
+"""A failed query for an owner or a dependency does not count as "not found"."""
 
 import pytest
 
@@ -8,6 +8,6 @@ from orchestrator.errors import RefusedError
 
 
 @pytest.mark.parametrize("status", [0, 401, 429, 500, 503])
-def test_no_answer_blocks(status):
+def test_inconclusive_response_blocks(status):
     with pytest.raises(RefusedError, match="cannot ask for priorityclasses high"):
         require_conclusive_response("priorityclasses high", ApiResponse(status))
