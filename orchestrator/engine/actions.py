@@ -1,4 +1,7 @@
-"""Perform a step's action: run a command on its host, push a file, run a local hook or prompt the operator."""
+"""Perform the action of a plan's step: run a command on a host, push a file, run a hook or prompt the operator.
+
+A hook is a command that the operator supplies. A marker is a file in which a host records a step's start or result.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,16 @@ from orchestrator.ports import PushSource, Remote, Reporter
 
 @dataclass(frozen=True, slots=True)
 class ActionRunner:
-    """The runner for the actions of one attempt. Its fields are described in `Coordinator`."""
+    """Performs the actions of one attempt, that is, of one process that executes the plan.
+
+    Attributes:
+        attempt: The name of this attempt.
+        remotes: The connections, by host name.
+        open_source: Opens the file that a push step sends.
+        confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
+        hooks: Runs the hooks that belong on the laptop.
+        transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
+    """
 
     plan: Plan
     attempt: str
@@ -32,7 +44,8 @@ class ActionRunner:
         """Run consecutive steps of one host in a single remote call.
 
         Return the outcomes up to and including the first failure. If all steps succeed, ``query`` runs in the same
-        call, and the last outcome carries its output. A step that is not a plain command must be passed alone.
+        call, and the last outcome carries the query's output. Only ordinary commands and scripts can be batched; any
+        other step must be passed alone.
         """
         if not is_plain_command(steps[0]):
             return (await self.run_action(steps[0]),)
@@ -73,7 +86,7 @@ class ActionRunner:
         return await transfers.copy_to(host, push, lambda: self.open_source(push), report_progress)
 
     def command(self, step: Step) -> Command:
-        """Return the command that the step runs on its host. The command's marker records that the step finished."""
+        """Return the command that the step runs on its host. Running it also writes the step's marker."""
         match step.act:
             case Push() | Pause() | LocalHook():
                 return Command(("true",))  # nothing to run on the host: this no-op only writes the marker

@@ -1,11 +1,17 @@
 """The main loop, which executes a plan.
 
-An attempt first settles the hosts: it waits for the actions of older attempts and locks those attempts out. Then it
-runs each phase's steps and waits at the phase's barrier, a probe that must succeed before the next phase starts.
+The execution of a plan is called a run. Each process that works on the run is an attempt, so a resumed run has several.
+A plan consists of phases, and a phase consists of steps, each of which is one action on one host.
 
-The decisions are made in `core`. The markers (files on the hosts that record each step) show what is already done
-(`core.runs.progress`), the judges interpret the output of queries (`core.proof.judges`), and the plan gives the next
-step.
+An attempt first settles the hosts: it waits for the actions of older attempts and locks those attempts out. Then it
+runs each phase's steps and waits at the phase's barrier. A barrier is a probe (a read-only check) that must succeed
+before the next phase starts. The first phase claims the masters, which reserves them for this run.
+
+All decisions are made in `core`:
+
+- `core.runs.progress` works out what is already done from the markers, the files in which hosts record each step.
+- `core.proof.judges` interprets the output of probes.
+- The plan gives the next step.
 """
 
 from __future__ import annotations
@@ -61,14 +67,16 @@ class Coordinator:
     Attributes:
         attempt: The name of this attempt.
         remotes: The connections, by host name.
+        journal: The log of the run's events on the laptop.
+        reporter: Shows the progress to the operator.
         plan_source: The plan's JSON, exactly as the hosts store it.
         open_source: Opens the file that a push step sends.
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         hooks: Runs the operator's own commands.
-        transfers: Distributes a file from host to host. Without it, the laptop pushes to each host separately.
-        late: The masters that the operator has chosen to skip for now. A later attempt restores them.
+        transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
+        late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         stop: A request to start no more steps, set by a signal or a full disk.
-        result: The timings and the proof, filled in as the run proceeds.
+        result: The timings and the hashes that verify the members. They are filled in as the run proceeds.
     """
 
     plan: Plan
@@ -122,7 +130,7 @@ class Coordinator:
 
     @property
     def records(self) -> RecordsByHost:
-        """The markers of each settled host, plus the steps that this attempt has started since it read them."""
+        """The steps that each settled host has run: its markers at the time of settling, plus this attempt's steps."""
         return {host: [*markers, *self._runner.progress.get(host, ())] for host, markers in self._fence.records.items()}
 
     async def _run(self) -> RunResult:
@@ -137,7 +145,7 @@ class Coordinator:
         if missing := missing_markers(self.plan, records, self.late):
             raise HaltedError(one_per_line("settle", [f"{host}: {reason}" for host, reason in missing.items()]))
         await self._upload_plan()
-        # An undo starts from the state that another run left, so its preconditions must be checked too.
+        # An undo starts from the state that another run left, so it must check its preconditions like a resumed run.
         self._runner.must_recheck = bool(any(records.values()) or self.plan.undoes)
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].warm_up()
@@ -150,7 +158,7 @@ class Coordinator:
         return self.result
 
     async def _upload_plan(self) -> None:
-        """Push the plan to the masters before any is claimed, so that another laptop can continue the run."""
+        """Push the plan to the masters before any master is claimed, so that another laptop can continue the run."""
         masters = [host for host in self.plan.inventory.masters if host.name not in self.late]
         sha256 = await self.plan_source.sha256(self.plan_source.size_bytes)
         paths = [f"{host.paths.state}/{self.plan.run}/plan.json" for host in masters]
@@ -170,7 +178,8 @@ class Coordinator:
             if self._runner.must_recheck:
                 await self._stragglers.skip_unreachable_after_pause(phase)
             await self._run_phase(without_late(phase, self._stragglers.hosts))
-            # Record late masters first: the next phase's markers imply that all other masters finished this phase.
+            # Record the late masters before the next phase starts. A marker of that phase is taken to mean that every
+            # master has finished this phase, unless the master is recorded as late.
             await self._stragglers.write_markers()
 
     async def _run_phase(self, phase: Phase) -> None:
@@ -228,7 +237,7 @@ class Coordinator:
         return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_chain(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
-        """Add advice on continuing without these hosts to the error, if the phase needs only a quorum."""
+        """Return the error with advice on how to continue without these hosts, if the phase needs only a quorum."""
         if not hosts or not phase.by_quorum:
             return error
         return with_late_advice(error, self.plan, {*hosts, *self._stragglers.hosts}, is_resumed=self._is_resumed)
@@ -240,7 +249,7 @@ class Coordinator:
     async def _run_rolling(self, phase: Phase) -> None:
         """Run the steps in batches, and stop early if more hosts fail than the plan allows.
 
-        Any failure raises an error at the end, so that the run stays open and can be resumed.
+        Even a tolerated failure raises an error at the end, so that the run stays unfinished and can be resumed.
         """
         if not phase.steps:
             return
@@ -271,7 +280,7 @@ class Coordinator:
             raise error
 
     async def _release_claims(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
-        """Release the hosts that this attempt has claimed, if it could not claim all of them."""
+        """If the claim phase failed on some masters, release ``hosts``, the masters that this attempt did claim."""
         for step in give_back_steps(self.plan, failed_phase, hosts):
             await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._actions.command(step))
 

@@ -1,7 +1,10 @@
 """Make sure that only one attempt at a run changes the hosts.
 
-To settle a host is to wait until the actions of older attempts have finished there, to fence those attempts, and to
-read the host's markers. A fenced attempt cannot start any more actions on that host.
+A run is the execution of a plan, and an attempt is one process that works on it. An attempt that is fenced on a host
+cannot start any more actions there.
+
+A new attempt settles each host before using it. It waits until the actions of older attempts have finished there,
+fences those attempts, and reads the host's markers (the files that record the start and result of each step).
 """
 
 from __future__ import annotations
@@ -26,7 +29,9 @@ class Fence:
     """The fencing state of one attempt.
 
     Attributes:
-        records: The markers of each settled host, as they were when it was settled.
+        attempt: The name of this attempt.
+        remotes: The connections, by host name.
+        records: The markers that each host had when it was settled.
     """
 
     plan: Plan
@@ -58,7 +63,7 @@ class Fence:
     async def raise_if_fenced(self) -> None:
         """Raise LockedError if a newer attempt has taken over the run.
 
-        In that case the newer attempt, not this one, decides how to handle a failure.
+        Call this after a failure: if a newer attempt exists, that attempt decides how to handle the failure.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FENCE_QUERY_S):
@@ -71,9 +76,9 @@ class Fence:
                         raise self.fenced_error(host.name, attempt)
 
     def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
-        """Return the error which reports that a newer attempt has fenced this one on the host."""
+        """Return an error that says that a newer attempt has fenced this attempt on the host."""
         return self.locked_error(f"{host}: {fenced_message(newer_attempt)}")
 
     def locked_error(self, message: str) -> LockedError:
-        """Return a LockedError with this message that suggests running `status`."""
+        """Return a LockedError that has this message and suggests running `status`."""
         return LockedError(message, suggest_command("status", self.plan.run))

@@ -1,11 +1,14 @@
-"""Run hooks on the laptop, and record the operator's confirmation of a hook whose result is unknown.
+"""Run hooks on the laptop, and let the operator confirm a hook whose result is unknown.
 
-A hook that runs on a master is an ordinary action. For a hook that runs on the laptop, markers keep another laptop from
-running it a second time. Every master gets a start marker before the hook starts, and an end marker with its exit
-status afterwards. If any master cannot get the start marker, the hook does not run and the others get an end marker.
+A hook is a command that the operator supplies, for example to restore persistent volumes. A hook that runs on a master
+is an ordinary step of the plan. A hook that runs on the laptop needs extra markers (files on the masters that record a
+step), so that another laptop does not run it a second time.
 
-A start marker without an end marker means that the result is unknown: the laptop crashed or exited, or the hook was
-killed. The run then cannot continue without a decision by the operator.
+Every master gets a start marker before the hook starts, and an end marker with the exit status afterwards. If the start
+marker cannot be written on some master, the hook does not run, and the other masters get an end marker.
+
+A start marker without an end marker means that the result is unknown: the laptop crashed, the orchestrator exited, or
+the hook was killed. The operator must then decide how to continue.
 """
 
 from __future__ import annotations
@@ -24,18 +27,20 @@ from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.ports import Clock, HostReadError, Remote
 
 _NOT_RUN_EXIT_CODE = 125
-"""Recorded for a hook that was never started. `env` uses the same exit status when it fails itself."""
+"""The exit status that is recorded for a hook that was never started. `env` uses it for its own failures too."""
 _MAX_TRIES = 3
 
 RunLocalHook = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
-"""Runs a hook on the laptop, given the hook and its step's name. If it is cancelled, the hook keeps running."""
+"""Runs a hook on the laptop, given the hook and its step's name. If the call is cancelled, the hook keeps running."""
 
 
 @dataclass(frozen=True, slots=True)
 class HookRunner:
-    """The hook runner of one attempt.
+    """Runs the hooks of one attempt, that is, of one process that executes the plan.
 
     Attributes:
+        attempt: The name of this attempt.
+        remotes: The connections, by host name.
         run_locally: Runs a hook's command on the laptop.
         confirmation_flags: The command-line options that the operator passed to confirm that hooks are done.
     """
@@ -74,7 +79,7 @@ class HookRunner:
         return await self.remotes[step.host].run_action(step.name, self.attempt, Command(("true",)))
 
     async def _write_marker(self, step: Step, name: str, exit_code: int) -> ActionOutcome:
-        """Write a marker with this name and exit status on every master, and return the first failure or success."""
+        """Write a marker with this name and exit status on every master. Return the first failure, or else success."""
         command = Command(("true",) if exit_code == 0 else ("sh", "-c", f"exit {exit_code}"))
         outcomes = await asyncio.gather(
             *(self.remotes[host].run_action(name, self.attempt, command) for host in self.plan.masters)
@@ -85,10 +90,10 @@ class HookRunner:
         return ActionOutcome(ActionResult.DONE, 0)
 
     async def _check_still_newest(self) -> ActionOutcome:
-        """Return a successful outcome only if this is still the newest attempt on every master.
+        """Return a successful outcome only if this attempt is still the newest one on every master.
 
-        While this laptop was asleep, another one may have taken over, the operator may have done the hook's work by
-        hand, and the masters may have been started. Responses that took too long may be outdated, so they are retried.
+        While this laptop was asleep, another laptop may have taken over. The operator may even have done the hook's
+        work by hand and started the masters. A response that took too long may be outdated, so the query is repeated.
         """
         for _ in range(_MAX_TRIES):
             queried_at_s = self.clock.time()

@@ -27,5 +27,8 @@ async def read_text(remote: Remote, path: str) -> str:
 
 
 async def read_newest_attempt(remotes: Mapping[str, Remote], host: Host, run: str) -> str:
-    """Return the newest attempt of a run that the host has recorded. Raises HostReadError."""
+    """Return the name of the newest attempt that the host has recorded for a run. Raises HostReadError.
+
+    A run is the execution of a plan, and an attempt is one process that works on it.
+    """
     return await read_text(remotes[host.name], f"{host.paths.state}/{run}/attempt")

@@ -1,4 +1,4 @@
-"""Gather the facts of all hosts before planning. This changes nothing on any host."""
+"""Query all hosts for the facts that planning needs. This changes nothing on any host."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from orchestrator.errors import (
 from orchestrator.ports import Connections, WallClock
 
 STOPPED_ROLES = (Role.MASTER, Role.API)
-"""The roles of the hosts that a restore stops. All of these hosts must be reachable."""
+"""The roles of the hosts on which a restore stops services. Every host with such a role must be reachable."""
 
 
 _TIMEOUT_FACTOR = 5
@@ -41,7 +41,7 @@ class Observation:
 
     Attributes:
         facts_by_host: The facts of each host that responded.
-        unreachable: The failed output of each other host.
+        unreachable: The output of the failed query, for each host that did not respond.
     """
 
     facts_by_host: dict[str, HostFacts] = field(default_factory=dict)
@@ -58,7 +58,10 @@ class Observation:
         return tuple(name for name, output in self.unreachable.items() if output.failure is Failure.TIMEOUT)
 
     def require_reachable(self, inventory: Inventory) -> None:
-        """Raise UnreachableError or LoginError if a host that a restore stops did not respond."""
+        """Raise UnreachableError or LoginError if a master or an API server host did not respond.
+
+        A restore must stop the services on all of these hosts.
+        """
         raise_if_unreachable(
             {name: output for name, output in self.unreachable.items() if inventory.host(name).role in STOPPED_ROLES}
         )
@@ -89,16 +92,19 @@ async def observe(
 async def _mark_new_clusters(
     facts_by_host: dict[str, HostFacts], connections: Connections, scripts: Mapping[str, str]
 ) -> dict[str, HostFacts]:
-    """Detect etcd members that have bootstrapped a new cluster of their own, and drop their live status.
+    """Detect etcd members that have bootstrapped a new, empty cluster, and discard the status that they reported.
 
-    A suspect member is checked with a query to another master. Usually there is no suspect, so no query is sent.
+    A member is suspect if its cluster has fewer members than there are masters. A query then checks whether another
+    master's database knows the suspect's kube-system namespace. Usually there is no suspect, so no query is sent.
     """
     checks = list(suspect_new_clusters(facts_by_host))
     results = await asyncio.gather(
         *(connections.query(check.other, check.query.command(scripts[check.query.file])) for check in checks)
     )
-    newborn = {check.host for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"}
-    return mark_new_clusters(facts_by_host, newborn)
+    bootstrapped_hosts = {
+        check.host for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"
+    }
+    return mark_new_clusters(facts_by_host, bootstrapped_hosts)
 
 
 def raise_if_unreachable(
@@ -107,7 +113,7 @@ def raise_if_unreachable(
     """Raise one error that names every host in ``failures``. Do nothing if there are no failures.
 
     The error is a LoginError if every host refused the login or sudo, and an UnreachableError otherwise. The default
-    ``remedy`` depends on the kind of failure. A host key failure gets none, because its message already has the advice.
+    ``remedy`` depends on the kind of failure. There is none for a host key failure, whose message includes advice.
     """
     if not failures:
         return
@@ -161,13 +167,15 @@ async def _gather_facts(
 
 
 FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float:
     """Return by how many seconds the host's clock is certainly ahead of the laptop's (negative if it is behind).
 
-    The host read its clock twice between the laptop's readings ``before`` and ``after``, which bounds the offset on
-    both sides. The result is the value closest to zero within these bounds, or NaN if the host reported no time.
+    The laptop read its clock before and after the query, and the host read its own clock twice during the query. These
+    four readings give an upper and a lower bound for the offset. The result is the value closest to zero within these
+    bounds, or NaN if the host reported no time.
     """
     try:
         upper_bound = float(facts["clock_first"]) - before

@@ -1,6 +1,7 @@
 """Run probes, either once or repeatedly until they succeed.
 
-A probe consists of read-only queries to hosts, and a judge that turns their output into a verdict.
+A probe checks a condition. It consists of read-only queries to hosts, and a function (the judge) that turns their
+output into a verdict.
 """
 
 from __future__ import annotations
@@ -21,11 +22,14 @@ from orchestrator.ports import Clock, Remote
 
 @dataclass(frozen=True, slots=True)
 class Prober:
-    """The runner for the probes of one attempt.
+    """Runs the probes of a plan.
 
     Attributes:
-        prefetched: For each host, a query that ran in the same remote call as a step, with its output and the time of
-            its arrival. Such output is used at most once, and only while it is recent.
+        remotes: The connections, by host name.
+        stop: A request to stop, which ends any polling.
+        prefetched: For each host, a query that was sent together with a step to save a round trip. The entry holds the
+            query, its output and the time at which the output arrived. Such output is used at most once, and only while
+            it is recent.
     """
 
     plan: Plan
@@ -43,7 +47,7 @@ class Prober:
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
         """Hash the etcd members one at a time, all at the first member's latest revision.
 
-        Hashing blocks a member's writes, so the others must remain free to form a quorum.
+        Hashing blocks a member's writes, so the other members must remain free to form a quorum.
         """
         outputs: list[Output] = []
         revision = 0
@@ -80,11 +84,15 @@ class Prober:
     ) -> ProbeVerdict:
         """Repeat a probe and return its final verdict.
 
-        Polling stops when the answer has been YES for ``probe.dwell_s``, when it is WRONG (which waiting cannot fix),
-        when ``probe.wait_s`` has passed without a YES, or when a stop is requested.
+        Polling stops in four cases:
 
-        ``on_poll`` is called with each verdict before the final one. ``since`` is the monotonic time at which an
-        earlier probe saw the same condition hold; the dwell time then counts from there.
+        - The answer has been YES for ``probe.dwell_s`` seconds.
+        - The answer is WRONG, which waiting cannot fix.
+        - ``probe.wait_s`` seconds have passed without a YES.
+        - A stop is requested.
+
+        ``on_poll`` is called with each verdict except the final one. ``since`` is the monotonic time at which an
+        earlier probe found the same condition to be true. If it is given, ``probe.dwell_s`` counts from that time.
         """
         deadline = self.clock.monotonic() + probe.wait_s
         while True:

@@ -1,4 +1,8 @@
-"""Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect."""
+"""Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect.
+
+A step is one action of a plan on one host, and markers are the files in which the host records each step. A probe is a
+read-only check of a condition. An attempt is one process that executes the plan; a resumed run has several.
+"""
 
 from __future__ import annotations
 
@@ -34,19 +38,21 @@ from orchestrator.engine.probes import Prober
 from orchestrator.ports import Clock
 
 MAX_HOOK_LINES = 20
-"""How many lines from the end of a failed hook's output are shown."""
+"""How many lines of output are shown when a hook (the operator's own command) fails, counted from the end."""
 
 
 @dataclass(slots=True)
 class StepRunner:
-    """The runner for the steps of one attempt.
+    """Runs the steps of one attempt.
 
     Attributes:
+        fence: Holds the markers that earlier attempts left, and builds the error if a newer attempt takes over.
+        result: The result of the run, in which this class records when the outage began.
         log: Writes an event to the journal.
-        must_recheck: Whether the hosts may have changed since the last barrier, because the run was resumed or paused.
-            If so, the preconditions of steps are probed again.
+        must_recheck: Whether the hosts may have changed since they were last checked, because the run was resumed or
+            paused. If so, the preconditions of steps are probed again.
         progress: The steps that this attempt has started or finished, by host, in the same form as the hosts' markers.
-            The final state of the run is therefore known without querying the hosts.
+            With these, the final state of the run is known without querying the hosts.
     """
 
     actions: ActionRunner
@@ -72,10 +78,10 @@ class StepRunner:
     async def run(self, *steps: Step, phase: Phase) -> list[StepResult]:
         """Run one step or a batch of steps, and return their results. A step that is already done is not repeated.
 
-        A batch consists of steps on one host that need no probe between them. It is sent in a single remote call,
-        together with the next query for that host.
+        A batch consists of steps on one host that need no probe between them. The batch is sent in a single remote
+        call, together with the query that would be sent to that host next.
 
-        A step that cannot have run yet is not probed beforehand, because every round trip prolongs the outage.
+        If a step cannot have run yet, no probe checks whether it is done, because every round trip prolongs the outage.
         """
         first = steps[0]
         history = judge_past(first, records_for_step(first, self.fence.records))
@@ -100,12 +106,12 @@ class StepRunner:
             self.result.stopped_at_s = self.clock.monotonic()
 
     async def _check_outcome(self, step: Step, outcome: ActionOutcome) -> StepResult:
-        """Return the result of a step whose action has run, after waiting for its effect if the plan asks for that."""
+        """Return the result of a step whose action has run. If the plan says so, first wait for the action's effect."""
         self._report_hook_output(step, outcome)
         if outcome.result is ActionResult.FENCED:
             raise self.fence.locked_error(f"{step.host}: {outcome.detail}")
         if isinstance(step.act, Reboot):
-            pass  # a reboot loses the connection and the marker, so only the probe below can tell the result
+            pass  # a reboot breaks the connection and leaves no end marker, so only the probe below shows the result
         elif outcome.result is not ActionResult.DONE:
             return self._finish(StepResult.from_failed_action(step, outcome), "failed")
         self._record_progress(step, ActionState.ENDED, 0)
@@ -116,7 +122,11 @@ class StepRunner:
         return self._finish(StepResult(step, ok=True, outcome=outcome), "done")
 
     async def _check_before_action(self, step: Step, history: PriorResult, *, confirmed: bool) -> StepResult | None:
-        """Return the result of a step that is already done, not needed or not possible, or None if it must run."""
+        """Return None if the step must run, or its result if it is already done, not needed or not possible.
+
+        ``history`` is the step's result in earlier attempts. ``confirmed`` means that the step is a hook, and that the
+        operator has confirmed it as done.
+        """
         if step.repairs and not self.must_recheck:
             return StepResult(step, ok=True)
         if step.done_if and (self.must_recheck or history is not PriorResult.NEVER):
@@ -163,7 +173,7 @@ class StepRunner:
         )
         self.actions.reporter.step(result.step.host, result.step.id, state, result.reason)
         history = judge_past(result.step, records_for_step(result.step, self.fence.records))
-        # A step that was refused without running is blocked by the state that an earlier attempt left.
+        # If the step was refused without running, an earlier attempt left a state that blocks it: that is a repeat.
         was_refused = result.outcome is None and result.answer is ProbeAnswer.NO
         return replace(result, is_repeat=was_refused or history in (PriorResult.DONE, PriorResult.FAILED))
 

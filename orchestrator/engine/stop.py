@@ -1,4 +1,7 @@
-"""Track requests to stop a run, and the last signal, which determines the exit code of an interrupted command."""
+"""Track requests to stop the execution of a plan, and remember the last signal.
+
+The last signal determines the exit code of an interrupted command.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,8 @@ class StopRequest:
 
     Attributes:
         signal_number: The first signal that was received, or 0.
-        is_graceful: Whether a run has started. Before that no step is running, so a signal exits the command at once.
+        is_graceful: Whether a signal lets the running steps finish. This is set when the plan starts to run. Until
+            then, no step is running, so a signal makes the command exit at once.
         disk_error: The error message if the journal could not be written, usually because the laptop's disk is full.
     """
 
@@ -42,5 +46,8 @@ def was_run_interrupted() -> bool:
 
 
 def interruption_error(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
-    """Return the error for the last signal, or for SIGINT if none is recorded. The default next step is a retry."""
+    """Return the error that reports the last signal, or SIGINT if no signal is recorded.
+
+    Without ``next_step``, the error suggests running the command again.
+    """
     return InterruptedRunError(message, next_step or suggest_retry(), signal_number=_last_signal or signal.SIGINT)

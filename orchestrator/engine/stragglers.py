@@ -1,6 +1,7 @@
-"""Continue a run without masters that do not keep up with the others.
+"""Continue a restore without the masters that do not keep up with the others.
 
-A master that is skipped is called late, and a later `resume` restores it. `core.plans.late` decides when that is safe.
+A master that is skipped is called late, and a later `resume` restores it. `core.plans.late` decides when skipping is
+safe.
 """
 
 from __future__ import annotations
@@ -34,12 +35,14 @@ _Result = TypeVar("_Result")
 
 @dataclass(slots=True)
 class Stragglers:
-    """The tracker for the late masters of one attempt.
+    """Tracks the late masters of one attempt, that is, of one process that executes the plan.
 
-    The inventory's policy decides what happens to a master that falls behind. Either it is skipped automatically, or
-    the operator is told once how to continue without it.
+    The inventory's policy decides what happens to a master that falls behind. Either the master is skipped
+    automatically, or the operator is told once how to continue without it.
 
     Attributes:
+        attempt: The name of this attempt.
+        remotes: The connections, by host name.
         hosts: The masters that are being skipped.
     """
 
@@ -49,14 +52,15 @@ class Stragglers:
     reporter: Reporter
     clock: Clock
     hosts: frozenset[str]
-    _advised: frozenset[str] = frozenset()  # masters that the operator was last told how to skip
-    _recorded: frozenset[str] = frozenset()  # late masters that are recorded on the other masters
-    _started: frozenset[str] = frozenset()  # masters whose restored etcd member is running and proven
+    _advised: frozenset[str] = frozenset()  # masters named in the latest advice to the operator, to avoid repeating it
+    _recorded: frozenset[str] = frozenset()  # late masters whose lateness is already recorded on the other masters
+    _started: frozenset[str] = frozenset()  # masters whose etcd member is running and has passed the restore check
 
     async def skip_unreachable_after_pause(self, phase: Phase) -> None:
         """Skip the masters that became unreachable during a pause, if the policy allows it.
 
-        This must happen before the phase starts, because the first step of every other master queries them.
+        This must happen before the phase starts, because each remaining master's first step would query the unreachable
+        masters.
         """
         if self._allows_skipping(phase) and all(map(can_wait, phase.steps)) and self._skips_automatically:
             await self._skip_unreachable(self.plan.masters)
@@ -109,7 +113,7 @@ class Stragglers:
         return self.plan.inventory.policies.late_master is LateMaster.QUORUM
 
     async def _wait_until_one_is_skipped(self, hosts: Collection[str]) -> None:
-        """Watch the hosts, and return once one has been skipped for being unreachable or too slow to start etcd."""
+        """Watch the hosts, and return as soon as one is skipped because it is unreachable or too slow to start etcd."""
         overdue_at_s = None
         while True:
             await self.clock.sleep(LATE_POLL_S if self._skips_automatically else LATE_S)
@@ -125,7 +129,7 @@ class Stragglers:
         return frozenset(hosts).intersection(self.plan.masters) - self.hosts
 
     async def _skip_unreachable(self, hosts: Collection[str]) -> bool:
-        """Try to skip those of the hosts that are unreachable, and return whether any was skipped."""
+        """Try to skip any unreachable masters among ``hosts``, and return whether one was skipped."""
         unreachable = await self._find_unreachable(self._active_masters(hosts))
         if unreachable:  # check the other masters too: if none responds, the laptop's own connection has failed
             unreachable |= await self._find_unreachable(self._active_masters(self.plan.masters) - frozenset(hosts))
@@ -146,7 +150,7 @@ class Stragglers:
     def _try_skip(self, masters: frozenset[str], reason: str) -> bool:
         """Skip these masters if the policy allows it, or else tell the operator how to skip them.
 
-        Return whether they were skipped. Nothing happens if the remaining masters could not serve without them.
+        Return whether they were skipped. Nothing happens if the remaining masters would have no quorum.
         """
         if not masters or not may_continue_without(self.plan, masters | self.hosts):
             return False
@@ -165,7 +169,7 @@ class Stragglers:
         return self._skips_automatically
 
     async def write_markers(self) -> None:
-        """Write a marker for each newly late master on all other masters. Raises HaltedError if a write fails."""
+        """Record each newly late master in a marker file on all other masters. Raises HaltedError if a write fails."""
         others = [name for name in self.plan.masters if name not in self.hosts]
         for late in sorted(self.hosts - self._recorded):
             marker_writes = (
@@ -183,5 +187,6 @@ class Stragglers:
         if self.hosts:
             names = join_names(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
-            # Repeat the --without options, because the late master may hold an older plan that excludes no host.
+            # `resume` reads the plan from the masters, and the late master may have an older version that excludes no
+            # host. The suggested command therefore repeats the --without options.
             raise HaltedError(text, suggest_resume(self.plan.run, *without_options(self.plan)))

@@ -1,9 +1,11 @@
-"""Copy one file to all masters, retrying until each has the file or has failed for good.
+"""Copy one file to all masters, retrying until each master has the file or has failed for good.
 
-The file travels along chains: a sender streams it to the first host, which forwards it to the second, and so on.
-`core.transfer.chains` decides which chains to start, and a `FileDistributor` runs them. If a host's stream breaks, the
-host reports how many verified bytes it has and joins a new chain. That chain starts at a master that has the whole file
-by then, or else at the laptop.
+The file travels along chains: a sender streams it to the first host, which forwards it to the second, and so on. Each
+(sender, receiver) pair is called a link. `core.transfer.chains` decides which chains to start, and a `FileDistributor`
+runs them.
+
+If a host's stream breaks, the host is queried for the number of verified bytes that it has, and joins a new chain. That
+chain starts at a master that has the whole file by then, or else at the laptop.
 """
 
 from __future__ import annotations
@@ -22,9 +24,12 @@ from orchestrator.ports import FileDistributor, Progress, PushSource, TransferJo
 MAX_TRIES = 8
 """How many chains a host may join before its transfer fails."""
 BATCH_DELAY_S = 0.05
-"""How long to wait for more hosts before starting chains. A phase's steps start together and should share a chain."""
+"""How long to wait for more hosts before starting chains, so that hosts that ask at about the same time share one."""
 QUERY_WAIT_S = 10.0
-"""How long to delay new chains while a host is still being queried: it may be hashing a partly received file."""
+"""How long new chains wait for a host that has not yet reported how much of the file it has.
+
+The report can take a while, because the host must hash the part that it has received.
+"""
 WATCH_INTERVAL_S = 1.0
 """The interval at which a running chain is checked for slow or stalled hosts."""
 STALL_TIMEOUT_S = 60.0
@@ -40,7 +45,7 @@ class WaitingHost:
         received_bytes: How much of the file the host already has.
         progress: Called with the host's byte count as data arrives.
         outcome: Resolves to the host's outcome, or to None if its stream broke and it must join another chain.
-        sender: The master or laptop that sends to this host, known once its chain has started.
+        sender: The master that sends to this host, or ``LAPTOP``. It is set when the host's chain starts.
     """
 
     received_bytes: int
@@ -51,10 +56,12 @@ class WaitingHost:
 
 @dataclass(slots=True)
 class Transfers:
-    """All transfers of one attempt, one for each distinct file.
+    """All transfers of one process that executes a plan. There is one transfer for each distinct file.
 
     Attributes:
-        relay: The order of the masters, and which of them can send to which.
+        relay: The order of the masters, and the links that can be used between them.
+        distributor: Runs the chains on the hosts.
+        attempt: The name by which the hosts know this process.
         note: Reports a problem to the operator.
     """
 
@@ -98,11 +105,15 @@ class Transfer:
     """The transfer of one file to several hosts.
 
     Attributes:
+        relay: The order of the masters, and the links that can be used between them.
+        distributor: Runs the chains on the hosts.
+        job: The file's source, its sha256, and its path on each host.
+        note: Reports a problem to the operator.
         waiting: The hosts that are waiting for a chain, by name.
         receiving: The hosts that are in a running chain.
         complete: The hosts that have the whole file and can send it.
         slow: The hosts that have delayed a chain. They are placed last in new chains.
-        failed_links: The (sender, receiver) pairs that are not used again.
+        failed_links: The (sender, receiver) pairs that must not be used again.
     """
 
     relay: Relay
@@ -119,7 +130,7 @@ class Transfer:
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def add_sender(self, host: str, path: str) -> None:
-        """Register a host that has the whole file as a sender. Each receiver verifies the content by its sha256."""
+        """Register a host as a sender, because it has the whole file at ``path``. Receivers verify the sha256."""
         if host not in self.complete:
             self.job = replace(self.job, paths={**self.job.paths, host: path})
             self.complete.append(host)
@@ -127,12 +138,13 @@ class Transfer:
     async def copy_to(self, host: str, path: str, progress: Progress) -> ActionOutcome:
         """Copy the file to one host, with retries, and return the outcome.
 
-        Each try queries how much the host already has, and then waits for a chain to deliver the rest.
+        Each try queries how much of the file the host already has, and then waits for a chain to deliver the rest.
         """
         if host not in self.complete:
             self.job = replace(self.job, paths={**self.job.paths, host: path})
         previous: WaitingHost | None = None
-        failed_senders: list[str] = []  # the senders of the latest consecutive tries that delivered nothing
+        # A try that delivers nothing adds its sender to this list. Any other try clears the list.
+        failed_senders: list[str] = []
         for _ in range(MAX_TRIES):
             received = await self._query_received_bytes(host)
             if isinstance(received, int):
@@ -140,7 +152,8 @@ class Transfer:
                     failed_senders.append(previous.sender)
                 else:
                     failed_senders.clear()
-                if len(failed_senders) > 1:  # a single failure may have been caused by the laptop's connection
+                # Blame the sender only for a second failure: the laptop's own connection may have caused the first.
+                if len(failed_senders) > 1:
                     self.disable_link(failed_senders[-1], host, _NO_INTACT_DATA)
                     self.failed_links |= {link for link in self.relay.pairs if link[0] == failed_senders[-1]}
                 previous = self._enqueue(host, received, progress)
@@ -152,7 +165,8 @@ class Transfer:
             if outcome.result is ActionResult.DONE:
                 self.add_sender(host, path)
                 for sender in failed_senders:
-                    if previous and sender != previous.sender:  # report a sender that was replaced after one failure
+                    # This sender delivered nothing, but another sender succeeded, so the link was at fault.
+                    if previous and sender != previous.sender:
                         self.disable_link(sender, host, _NO_INTACT_DATA)
             self._schedule_chains()
             return outcome
@@ -162,7 +176,7 @@ class Transfer:
         )
 
     def _enqueue(self, host: str, received_bytes: int, progress: Progress) -> WaitingHost:
-        """Queue a host for the next chain. A host that was believed to have the file stops being a sender."""
+        """Queue a host for the next chain. The host stops being a sender, because its copy is incomplete."""
         if host in self.complete:
             self.complete.remove(host)
         waiting = self.waiting[host] = WaitingHost(received_bytes, progress, asyncio.get_running_loop().create_future())
@@ -222,16 +236,17 @@ class Transfer:
         return self.relay.order.index(host) if host in self.relay.order else len(self.relay.order)
 
     def chain_ended(self, chain: Chain) -> None:
-        """Record that a chain has finished, and schedule new chains, in which its hosts can be senders."""
+        """Record that a chain has finished, and schedule new chains. The finished hosts can be senders in those."""
         self.receiving -= set(chain.hosts)
         self._schedule_chains()
 
 
 @dataclass(slots=True)
 class ChainRun:
-    """One running chain; implements ``ports.TransferObserver``.
+    """One running chain. It implements ``ports.TransferObserver`` to receive the chain's progress.
 
     Attributes:
+        transfer: The transfer to which the chain belongs.
         waiting: The chain's receivers, by host name.
     """
 
@@ -296,7 +311,7 @@ class ChainRun:
         return next((host for host in self.chain.hosts if self._received_bytes.get(host, 0) < size_bytes), "")
 
     def _release_hosts(self, error: Exception | None) -> None:
-        """Wake every host that is still waiting, so that it retries or, if ``error`` is given, raises that error."""
+        """Wake the task of every host that is still waiting. The task retries, or raises ``error`` if one is given."""
         for waiting in self.waiting.values():
             with contextlib.suppress(asyncio.InvalidStateError):
                 if error:

@@ -1,8 +1,9 @@
 """Stored backups: their names and metadata, which one is the newest, and which old ones to remove.
 
-This module also chooses the members from which a new backup is taken.
+A backup is a snapshot file with a metadata file next to it. The backup is called good if its metadata is readable and
+its snapshot file has the recorded size.
 
-Check that the newest backup of a cluster matches its metadata.
+This module also chooses the members from which a new backup is taken, and checks a backup against its metadata.
 """
 
 from __future__ import annotations
@@ -23,11 +24,12 @@ from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
 
 SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"
+"""The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
 MAX_METADATA_BYTES = 1 << 20
-"""A larger metadata file was not written by the orchestrator, and is not read to its end."""
-_MAX_GAP_S = 100 * 86400
+"""The size limit for reading a metadata file. The orchestrator never writes a larger one."""
+_MAX_GAP_S = 100 * 86400  # a longer gap between two backups suggests that the clock has jumped
 _DAY_S = 24 * 60 * 60
 
 
@@ -45,13 +47,17 @@ class EncodedFile(FileFingerprint):
 
 
 class _CommonMetadata(Frozen):
-    """The state of the cluster when a backup was taken, which the checks before a restore use.
+    """The state of the cluster when a backup was taken. The checks before a restore use these values.
 
     Values that could not be read are empty, or absent from ``shared_files``.
 
     Attributes:
+        format: The version of the metadata format.
+        host: The master from which the backup was taken.
+        member: The name of that master's etcd member.
         shared_files: The sha256 of each file that all masters must share, by path. These are the CAs, the
             service-account keys and the encryption configuration.
+        encryption_keys: The provider and the name of each key in the API server's encryption configuration.
         has_quorum: Whether the member had a quorum. If not, the backup may lack writes that other members have.
         packed: The compressed or encrypted file, or None if the stored file is the plain snapshot.
     """
@@ -86,7 +92,10 @@ class BackupMetadata(_CommonMetadata):
 
 
 class ScheduledBackupMetadata(_CommonMetadata):
-    """The metadata of a scheduled backup, which a master writes with ``templates/units/facts.sh``."""
+    """The metadata of a scheduled backup, which a master writes with ``templates/units/facts.sh``.
+
+    ``kube_system_uid`` is the UID of the kube-system namespace, which identifies the cluster.
+    """
 
     snapshot: FileFingerprint
     kube_system_uid: str = ""
@@ -102,6 +111,7 @@ class StoredBackup:
     """A backup that was found in a storage location.
 
     Attributes:
+        name: The backup's name, which is ``file`` without its suffixes.
         taken_at_s: When the backup was taken, or 0 if neither its name nor its metadata gives the time.
         good: Whether the backup has metadata and its file has the recorded size.
         file: The name of the backup's file.
@@ -132,7 +142,7 @@ def format_metadata(metadata: BackupMetadata | ScheduledBackupMetadata) -> str:
 
 
 def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadata:
-    """Parse the metadata file of a backup that `backup` or a schedule has taken. Raises FormatError."""
+    """Parse a metadata file, whether the `backup` command or a scheduled backup wrote it. Raises FormatError."""
     if estimate_model_memory(text) > MAX_PARSE_MEMORY_BYTES:
         raise FormatError("too large")
     document = load_stored(text, newest=1)
@@ -196,10 +206,10 @@ def _timestamp(text: str) -> float | None:
 
 
 def lone_snapshot(backups: Iterable[StoredBackup]) -> StoredBackup | None:
-    """Return the only snapshot in a directory if it has neither metadata nor a time in its name, and otherwise None.
+    """Return a directory's only snapshot if that snapshot has no metadata and no time in its name, or else None.
 
-    OpenShift's backups are such directories. A file that is named like our backups but has no metadata does not
-    qualify, because it is an incomplete backup.
+    OpenShift stores each backup in such a directory. A file with a time in its name but no metadata does not qualify,
+    because it is an incomplete backup by this program.
     """
     match tuple(backups):
         case (StoredBackup(metadata=None, taken_at_s=0.0) as lone,):
@@ -212,11 +222,11 @@ def newest_good_backup(
 ) -> StoredBackup:
     """Return the newest good backup of a cluster.
 
-    ``list_command`` lists the backups, and is suggested in every error.
+    ``list_command`` is the command that lists the backups; every error suggests it.
 
     Raises UsageError if there is no good backup, or if two different clusters with this name have backups here. Raises
-    RefusedError if it is unclear which backup is the newest. That is the case if a newer backup has unreadable
-    metadata, or if a backup is dated in the future, because either clock may be the wrong one.
+    RefusedError if it is unclear which backup is the newest. That happens if a newer backup has unreadable metadata. It
+    also happens if a backup is dated in the future, because either that date or this machine's clock may be wrong.
     """
     backups = tuple(backups)
     good = [backup for backup in backups if backup.good and backup.metadata and backup.metadata.cluster == cluster]
@@ -256,8 +266,8 @@ def _from_different_clusters(
 ) -> bool:
     """Return whether two backups are certainly from different clusters.
 
-    The UID of the kube-system namespace never changes. If a UID is unknown, the shared files decide: keys and
-    certificates may be replaced, but not all at once.
+    The UID of the kube-system namespace decides, because it never changes. If a UID is unknown, the clusters count as
+    different if they have no key or certificate in common: these files may be replaced, but not all at once.
     """
     uids = {
         metadata.snapshot.kube_system_uid if isinstance(metadata, BackupMetadata) else metadata.kube_system_uid
@@ -275,17 +285,15 @@ def backups_to_remove(
 ) -> tuple[str, ...]:
     """Return the names of the backups that exceed ``max_count`` or are older than ``max_age_days``.
 
-    These backups are never removed:
+    The newest good backup is never removed. The following backups are neither removed nor counted:
 
-    - The newest good backup.
-    - Backups that are not good, because an operator should inspect them. They are not counted.
-    - Backups of another cluster than the newest backup's, because etcd may have started a new, empty cluster on an
-      empty disk. They are not counted.
-    - Backups that are dated in the future. They are not counted, because they would displace the backup that was just
-      taken.
+    - Backups that are not good, because an operator should inspect them.
+    - Backups that come from a different cluster than the newest backup does. etcd may have started a new, empty cluster
+      on an empty disk, and the older backups then hold the real data.
+    - Backups that are dated in the future. If they were counted, they would displace the backup that was just taken.
 
-    Backups from before a gap of more than 100 days are not removed for their age, because all backups look old if the
-    clock jumps a year ahead.
+    If two consecutive backups are more than 100 days apart, the backups before that gap are not removed for their age.
+    Otherwise a clock that jumps a year ahead would make all backups look old.
     """
     good = sorted(
         (backup for backup in backups if backup.good and backup.taken_at_s <= now_s),
@@ -306,8 +314,8 @@ def backups_to_remove(
 def backup_candidates(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
     """Return the masters from which a backup can be taken, highest revision first.
 
-    These are the masters whose members have a quorum. If none has, they are all masters whose members respond, because
-    etcd also serves a snapshot without a quorum.
+    These are the masters whose etcd members have a quorum. If no member has a quorum, every master whose member
+    responds is returned, because etcd serves a snapshot even without a quorum.
     """
     responding = [facts for facts in facts_by_host.values() if facts.member.config and facts.member.live]
     candidates = [facts for facts in responding if facts.member.has_quorum] or responding
@@ -317,7 +325,7 @@ def backup_candidates(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts
 def describe_backup(
     cluster: str, at_utc: str, facts: HostFacts, snapshot: SnapshotFacts, cluster_id: str = ""
 ) -> BackupMetadata:
-    """Build the metadata for a backup of this master's member.
+    """Build the metadata for a backup of the etcd member on the master that ``facts`` describes.
 
     ``cluster_id`` is needed only if the member does not respond.
     """
@@ -339,9 +347,10 @@ def describe_backup(
 def require_newest_good(
     backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
 ) -> StoredBackup:
-    """Return the newest backup like ``newest_good_backup``, but raise RefusedError if that backup is not good.
+    """Return the newest backup of a cluster, and raise RefusedError if that backup is not good.
 
-    A restore falls back to an older backup, whereas a check of the backups must report the problem.
+    This suits a check of the backups, which must report the problem. A restore calls ``newest_good_backup`` instead,
+    which falls back to an older backup. The errors of that function are raised here too.
     """
     candidates = [backup for backup in backups if not backup.metadata or backup.metadata.cluster == cluster]
     newest = max(candidates, key=lambda backup: (backup.taken_at_s, not backup.good), default=None)

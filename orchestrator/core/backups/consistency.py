@@ -14,8 +14,9 @@ class ComparisonPoint:
     """The point in etcd's history at which the snapshots are compared.
 
     Attributes:
-        revision: A revision that every snapshot has reached and none has compacted.
-        compacted_revision: The newest compaction in any snapshot. All snapshots are hashed as if it had been applied.
+        revision: A revision that every snapshot has reached and no snapshot has compacted.
+        compacted_revision: The highest compacted revision of any snapshot. Every snapshot is hashed as if it had been
+            compacted up to this revision.
     """
 
     revision: int
@@ -39,9 +40,9 @@ class ConsistencyResult:
     """The result of comparing the masters' snapshots.
 
     Attributes:
-        revision: The revision at which they were compared, or None if their contents could not be compared.
+        revision: The revision at which the snapshots were compared, or None if their contents could not be compared.
         equal: The largest group of masters whose snapshots agree.
-        differing: How each other master's snapshot differs.
+        differing: For each master outside that group, how its snapshot differs.
         missing: The masters that provided no snapshot.
     """
 
@@ -80,8 +81,8 @@ def compare_snapshots(
 ) -> ConsistencyResult:
     """Compare the masters' snapshots. ``masters`` names all masters, including those without a snapshot.
 
-    ``contents`` must be ordered with the most trusted master first. If two groups of agreeing masters have the same
-    size, the first group is taken to be correct.
+    ``contents`` must be sorted by trust, highest first: if two groups of agreeing masters have the same size, the
+    first group counts as correct. ``common`` is the point at which the hashes were computed, if there is one.
     """
     groups: dict[tuple[str, int | None], list[str]] = {}
     for content in contents:

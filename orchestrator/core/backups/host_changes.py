@@ -1,4 +1,4 @@
-"""Compare an archive of the masters' files with the files that are on the masters."""
+"""Compare an archive of the masters' configuration, certificates and keys with the current files on the masters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _KINDS = {
 
 
 class FileState(StrEnum):
-    """The state of an archived path on its master."""
+    """How a path on a master compares with the same path in the archive."""
 
     MISSING = "missing"
     DIFFERENT = "different"
@@ -33,7 +33,8 @@ class ExistingPath:
 
     Attributes:
         kind: The type of the path, or None if an archive cannot contain that type.
-        owners: The user and the group, each as a set of its name and its numeric id.
+        mode: The permission bits, or -1 if the host's output was invalid.
+        owners: Two sets: the user's name and numeric id, and the group's name and numeric id.
         label: The SELinux label.
         content: The sha256 of a file, or the target of a link.
     """
@@ -99,7 +100,7 @@ def _file_state(file: HostFile, existing: ExistingPath | None) -> FileState:
 
 
 def find_foreign_file(metadata: ArchiveMetadata, state: HostPaths) -> str:
-    """Return the path of a file that shows that the host belongs to another cluster, or an empty string.
+    """Return the path of a CA or key file if the host belongs to another cluster, or else an empty string.
 
     All masters of a cluster share their CAs and keys, and these are never all replaced at once. A host therefore
     belongs to another cluster if it has such files and none of them matches the archive.
@@ -141,8 +142,8 @@ def paths_to_write(states: Mapping[str, FileState]) -> tuple[str, ...]:
 
 
 def archive_directory(address: str) -> str:
-    """Return the directory of an archive, as a value for `--snapshot`.
+    """Return the directory that contains the archive at ``address``, as a value for `--snapshot`.
 
-    That value selects the newest backup in the directory, which is the one that belongs to the archive.
+    That value selects the newest backup in the directory, which is the backup that was taken with the archive.
     """
     return f"{posixpath.dirname(address)}/"

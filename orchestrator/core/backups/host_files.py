@@ -14,7 +14,7 @@ from orchestrator.frozen import Frozen
 ARCHIVE_METADATA_FILE = "archive.json"
 """The name of the archive's first file, which holds its metadata."""
 MAX_HOST_FILES_BYTES = 32 << 20
-"""The size limit for one master's files. It is a hundred times their size in a large cluster."""
+"""The size limit for one master's files. The limit is a hundred times what a master of a large cluster has."""
 
 
 class FileKind(StrEnum):
@@ -33,6 +33,7 @@ class HostFile:
         user: The owner's name. It is empty if only the numeric id is known.
         group: The group's name. It is empty if only the numeric id is known.
         label: The SELinux label, if any.
+        modified_s: The modification time, in seconds since 1970.
         target: The target, if this is a link.
     """
 
@@ -53,7 +54,8 @@ class ArchiveMetadata(Frozen):
     """The metadata of an archive.
 
     Attributes:
-        folders: The files and directories that were requested, by host.
+        format: The version of the archive format.
+        folders: The paths of the files and directories that were to be archived, by host.
         shared_files: The sha256 of each file that all masters share, by path. These hashes identify the cluster.
     """
 
@@ -69,7 +71,7 @@ class StoredArchive:
     """An archive that was stored.
 
     Attributes:
-        path: The archive's address.
+        path: The path or URL at which the archive was stored.
         files: The number of archived files, by master.
         failed: The masters that are not in the archive, each with the reason.
     """

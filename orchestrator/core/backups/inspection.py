@@ -17,18 +17,28 @@ from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.contents import Contents
 
 Lines = tuple[tuple[str, str], ...]
+"""Labelled lines: (label, value) pairs in display order."""
 
 
 class PredictedIds(Frozen):
-    """The cluster and member ids after a restore with this token, by etcdutl or by an agent that uses etcdutl."""
+    """The ids that etcd will have if etcdutl restores the snapshot with a given cluster token.
+
+    Attributes:
+        token: The cluster token.
+        cluster: The cluster id.
+        members: The id of each member, by member name.
+    """
 
     token: str
     cluster: str
-    members: dict[str, str]  # name -> id
+    members: dict[str, str]
 
 
 class SnapshotDetails(SnapshotStats):
-    """Further statistics of a snapshot file. The two version fields are repeated from `snapshot`."""
+    """Further statistics of a snapshot file.
+
+    ``storage_version`` and ``downgrade_to`` repeat the values in the ``snapshot`` field of the enclosing document.
+    """
 
     storage_version: str | None
     downgrade_to: str | None
@@ -37,7 +47,11 @@ class SnapshotDetails(SnapshotStats):
 class Inspection(Document):
     """The description of a snapshot file.
 
-    ``contents`` summarizes the Kubernetes objects in the file. It is empty if Kubernetes did not write this store.
+    Attributes:
+        snapshot: The main properties of the file, such as its size, revision and HashKV.
+        contents: A summary of the Kubernetes objects in the file. It is empty if Kubernetes did not write the data.
+        ids: The cluster and member ids after a restore, if they were requested.
+        bump: The revision and the HashKV after a restore with a revision bump, if they were requested.
     """
 
     kind: Literal["snapshot"] = "snapshot"
@@ -50,7 +64,7 @@ class Inspection(Document):
 
 
 class VerificationDocument(Verification, Document):
-    """The result of `snapshot verify`. ``is_whole`` is the overall verdict."""
+    """The result of `snapshot verify`. ``is_whole`` is the overall verdict: whether the file is intact."""
 
     kind: Literal["verification"] = "verification"
 
@@ -67,7 +81,7 @@ def verification_json(verification: Verification) -> VerificationDocument:
 
 
 def verification_lines(verification: Verification) -> Lines:
-    """Return labelled lines for the result of a verification: at most six, plus one for each reported damage."""
+    """Return labelled lines for the result of a verification: at most six, plus one for each defect that is listed."""
     trailers = {
         Trailer.MATCHES: "matches the file",
         Trailer.ALTERED: "does NOT match: the file was altered after it was saved",

@@ -29,7 +29,7 @@ class LocalLocation:
 
 @dataclass(frozen=True, slots=True)
 class HostLocation:
-    """A path on a host of the inventory. A plan that uses this file copies it from that host."""
+    """A path on a host of the inventory. A restore copies the snapshot from that host."""
 
     host: str
     path: str
@@ -77,12 +77,14 @@ class ObjectStoreLocation:
 
 
 Destination = LocalLocation | SftpLocation | ObjectStoreLocation
+"""A location to which a backup can be written."""
 Location = Destination | HostLocation
+"""A location from which a snapshot can be read."""
 
 
 @dataclass(frozen=True, slots=True)
 class NewestInDirectory:
-    """A request for the cluster's newest good backup in a directory."""
+    """A request for the cluster's newest complete backup in a directory."""
 
     location: Location
 
@@ -93,8 +95,9 @@ class LatestScheduled:
 
 
 LATEST = "latest"
+"""The value of `--snapshot` that selects the newest scheduled backup on the masters."""
 IDENTITY_FILE_VARIABLE = "ORCHESTRATOR_IDENTITY_FILE"
-"""The environment variable with the path of the secret keys that decrypt snapshots."""
+"""The environment variable that names the file with the secret keys for decrypting snapshots."""
 
 
 def parse_snapshot(text: str) -> Location | NewestInDirectory | LatestScheduled:

@@ -1,6 +1,6 @@
-"""Choose the member to salvage a snapshot from when there is neither a quorum nor a backup.
+"""Choose the etcd member whose data directory is turned into a snapshot (salvaged).
 
-The best member is the one whose WAL is the most up to date.
+This is needed when there is neither a quorum nor a backup. The best member is the one whose WAL is the most up to date.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ def rank_candidates(candidates: Sequence[SalvageCandidate]) -> tuple[SalvageCand
 
 
 def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -> Mapping[str, str]:
-    """Return the values for the script `backup/salvage.sh`."""
+    """Return the named values for the script `backup/salvage.sh`. ``binary`` is the etcd executable that it runs."""
     return {
         "program": binary,
         "name": etcd.member,
@@ -129,7 +129,7 @@ def salvage_lines(
     failed: Mapping[str, str],
     unreachable: Mapping[str, str],
 ) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was saved and what each master had."""
+    """Return labelled lines that say what was saved, and how far each master's WAL reached."""
     saved = metadata.snapshot
     lines = [
         ("saved", f"{path} ({format_size(saved.size_bytes)}), every page and its sha256 checked"),

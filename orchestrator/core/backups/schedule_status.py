@@ -1,4 +1,8 @@
-"""The status of scheduled backups, as text, as a Nagios check and as Prometheus metrics."""
+"""The status of scheduled backups, as text, as a Nagios check and as Prometheus metrics.
+
+Timers on the masters run two kinds of job: one takes a backup, and the other verifies the newest backup. A backup or a
+verification is called good if its job succeeded.
+"""
 
 from __future__ import annotations
 
@@ -36,10 +40,12 @@ class VerificationStatus(Frozen):
     """The status of the scheduled verifications on one master.
 
     Attributes:
-        good_at_s: When a verification last succeeded.
-        name: The backup that this verification checked.
-        last: How the newest attempt ended.
-        overdue: Whether no verification has succeeded for two periods.
+        good_at_s: When a verification last succeeded, in seconds since 1970, or null if none has.
+        age_s: The time since that success, or null if there was none or it is dated in the future.
+        name: The backup that the last successful verification checked.
+        revision: The revision of that backup.
+        last: How the newest verification ended: `good`, `failed REASON` or `skipped REASON`.
+        overdue: Whether no verification has succeeded for twice the interval between verifications.
     """
 
     good_at_s: int | None
@@ -65,9 +71,12 @@ class MasterSchedule:
         files: The content of each of the schedule's files, by path.
         active: Whether all of the schedule's timers are running.
         systemd: Whether the master runs systemd.
+        now_s: When the master was queried.
         good_s: When the last good backup was taken. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
-        last_s: When the newest attempt at a backup ran.
-        last: How that attempt ended.
+        last_s: When the newest backup job ran.
+        last: How that job ended: `good`, `failed REASON` or `skipped REASON`.
+        directory: Where the master stores its backups.
+        verification: The status of the verifications, or None if the master verifies no backups.
     """
 
     host: str
@@ -91,11 +100,15 @@ class MasterSchedule:
 
 
 def _age_s(at_s: int | None, now_s: int) -> int | None:
-    """Return the age of a timestamp. A future time yields None, because it would look fresh until it arrives."""
+    """Return the age of a timestamp, or None if it is missing or in the future.
+
+    If a future timestamp had an age, it would look fresh until the clock caught up with it.
+    """
     return None if at_s is None or at_s > now_s + MAX_CLOCK_AHEAD_S else max(0, now_s - at_s)
 
 
 FACTS = {"observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 def read_schedule(host: str, output: str) -> MasterSchedule:
@@ -132,10 +145,13 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
 
 
 def _last_attempt(host: str, record: str, failed_units: Iterable[str], prefix: str) -> tuple[int | None, str]:
-    """Return when the newest attempt ran and how it ended. ``failed_units`` are the failed systemd units."""
+    """Return when a job last ran and how it ended.
+
+    ``record`` is the line that the job wrote, and ``prefix`` is the start of the job's systemd unit name.
+    """
     at_s, _, result = record.strip().partition(" ")
     for unit in failed_units:
-        # The job recorded no failure if it was killed, or if the disk was full.
+        # A job cannot record its own failure if it is killed or the disk is full, so rely on the unit's state.
         if unit.startswith(prefix) and JobOutcome.parse(result) is not JobOutcome.FAILED:
             result = f"failed; see journalctl -u {unit} on {host}"
     return to_int(at_s, None), result
@@ -144,7 +160,8 @@ def _last_attempt(host: str, record: str, failed_units: Iterable[str], prefix: s
 def _read_verification(since: list[str], good: list[str], last: str, now_s: int) -> VerificationStatus | None:
     """Build the verification status, or return None if this master verifies no backups.
 
-    ``since`` holds two fields: the verification period, and the time at which the schedule was written.
+    ``since`` holds two fields: the interval between verifications, and the time at which the schedule was written.
+    ``good`` holds the fields that the last successful verification recorded.
     """
     if len(since) != 2:
         return None
@@ -165,9 +182,14 @@ class BackupStatus(Frozen):
     """The status of one master's scheduled backups, as `--json` prints it.
 
     Attributes:
-        good_at_s: When the last good backup was taken, or null if there is none.
+        timer_active: Whether all of the schedule's timers are running.
+        good_at_s: When the last good backup was taken, in seconds since 1970, or null if there is none.
         age_s: The age of that backup, or null if there is none or it is dated in the future.
-        last: How the newest attempt at a backup ended.
+        size_bytes: The size of that backup.
+        took_s: How long it took to make that backup.
+        name: The name of that backup.
+        last: How the newest backup job ended: `good`, `failed REASON` or `skipped REASON`.
+        verification: The status of the verifications, or null if the master verifies no backups.
     """
 
     host: str
@@ -182,17 +204,21 @@ class BackupStatus(Frozen):
 
     @property
     def outcome(self) -> JobOutcome:
-        """How the newest attempt at a backup ended."""
+        """How the newest backup job ended."""
         return JobOutcome.parse(self.last)
 
     @property
     def missed_backup(self) -> bool:
-        """Whether the newest attempt made no backup."""
+        """Whether the newest backup job failed or was skipped."""
         return self.outcome in (JobOutcome.SKIPPED, JobOutcome.FAILED)
 
     @property
     def has_problem(self) -> bool:
-        """Whether the last backup or verification failed, a timer is not running, or a verification is overdue."""
+        """Whether the master needs attention.
+
+        That is the case if the last backup job made no backup, a timer is not running, a verification has failed or is
+        overdue, or the last good backup is dated in the future.
+        """
         verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
         return self.missed_backup or not self.timer_active or not verified or self.is_future_dated
 
@@ -239,7 +265,7 @@ def status_lines(
 
 
 def _describe_verification(verification: VerificationStatus | None) -> str:
-    """Say when a master last verified a backup and what went wrong. The result is empty if it verifies none."""
+    """Say when a master last verified a backup, and name any problem. The text is empty if it verifies no backups."""
     if verification is None:
         return ""
     when = (
@@ -298,7 +324,8 @@ def prometheus_metrics(
 ) -> str:
     """Format the status as a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
 
-    ``is_up`` says for every master whether its status could be read. The other metrics omit the masters that are down.
+    ``is_up`` says for every master whether its status could be read, and becomes the metric `etcd_backup_master_up`.
+    The other metrics omit the unreachable masters.
     """
     verifications = {status.host: status.verification for status in master_statuses if status.verification}
     verified_at = {host: status.good_at_s for host, status in verifications.items() if status.good_at_s is not None}

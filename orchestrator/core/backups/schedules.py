@@ -1,4 +1,4 @@
-"""Scheduled backups: when each master takes one, and the systemd units and scripts that do so."""
+"""Scheduled backups: the times at which each master takes a backup, and the systemd units and scripts for the job."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automou
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
 SCHEDULE_FORMAT = 1
-"""The format number of a schedule's files and status files. The backup script states it; if it does not, it is 1."""
+"""The format version of a schedule's files and status files. A backup script that states no version has version 1."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class ScheduleSettings:
         keep: How many backups to keep, or None for no limit.
         keep_days: For how many days to keep backups, or None for no limit.
         on_failure: The systemd unit to start if a backup fails. It may be empty.
-        encrypt_to: The public keys to encrypt to. Without any, backups are not encrypted.
+        encrypt_to: The public `age` keys for which backups are encrypted. If there are none, backups stay unencrypted.
         verify_s: The time between two verifications of a master's newest backup, or 0 for no verification.
     """
 
@@ -79,9 +79,10 @@ def parse_period(text: str, *, weekly: bool = False) -> int:
 
 
 def parse_unit(text: str) -> str:
-    """Parse the name of a systemd unit and return it with its type. Raises UsageError.
+    """Parse the name of a systemd unit and return it with its type suffix. Raises UsageError.
 
-    `alert` means `alert.service`, as it does for systemctl. In a unit file, systemd ignores a name without a type.
+    `alert` means `alert.service`, as it does for systemctl. The suffix is needed because systemd ignores a name without
+    one in a unit file.
     """
     unit = text if text.rpartition(".")[2] in _UNIT_TYPES and "." in text else f"{text}.service"
     if not re.fullmatch(r"[A-Za-z0-9:_][A-Za-z0-9:_.-]*(@[A-Za-z0-9:_.@-]*)?\.[a-z]+", unit):
@@ -90,12 +91,15 @@ def parse_unit(text: str) -> str:
 
 
 def on_failure_unit(unit: str, cluster: str) -> str:
-    """Return the unit that `OnFailure=` starts: systemd instantiates a template with the failed unit's name."""
+    """Return the unit that `OnFailure=` actually starts.
+
+    If ``unit`` is a template such as `alert@.service`, systemd instantiates it with the name of the failed unit.
+    """
     return re.sub(r"^([^@]+@)(\.[a-z]+)$", rf"\g<1>orchestrator-backup-{cluster}\2", unit)
 
 
 def on_calendar(period_s: int, offset_s: int) -> str:
-    """Return the systemd `OnCalendar=` value for a period, shifted by an offset within it (systemd.time(7))."""
+    """Return the systemd `OnCalendar=` value that fires ``offset_s`` seconds into every period (systemd.time(7))."""
     hours, minutes, seconds = offset_s // 3600, offset_s // 60 % 60, offset_s % 60
     if period_s < 3600:
         return f"*-*-* *:{minutes:02}/{period_s // 60}:{seconds:02}"
@@ -146,7 +150,7 @@ def render_schedule_files(
 ) -> dict[str, dict[str, str]]:
     """Render the schedule's files, and return their content by host and path.
 
-    Masters that take no backups get no files.
+    The masters' backup times are spread evenly over the period. Masters that take no backups get no files.
     """
     chosen = inventory.masters[: settings.master_count]
     files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
@@ -204,7 +208,10 @@ def _verify_values(facts: HostFacts, settings: ScheduleSettings, offset_s: int) 
 
 
 def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
-    """Return the values for ``templates/units/facts.sh``: how to query the member, and the metadata known so far."""
+    """Return the values for ``templates/units/facts.sh``, the script that writes a scheduled backup's metadata.
+
+    The values say how to query the etcd member, and include the metadata fields that are known in advance.
+    """
     assert facts.member.config is not None
     metadata = {"format": 1, "cluster": cluster, "host": facts.host, "member": facts.member.config.member}
     known_fields = json.dumps(metadata)[1:-1]  # without the braces, because the script adds more fields
@@ -213,7 +220,10 @@ def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
 
 
 def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:
-    """Return the file list for ``templates/units/facts.sh``: each shared file's path, plain and then as JSON."""
+    """Return the arguments for ``templates/units/facts.sh`` that name the CA and key files that all masters share.
+
+    Each path appears twice: first as it is, then as a JSON string.
+    """
     return tuple(word for path in facts.api.shared_files for word in (path, json.dumps(path)))
 
 

@@ -1,1 +1,1 @@
-"""The cost of a restore: which changes since the snapshot the restore would undo."""
+"""Compute the cost of a restore: the changes since the snapshot, which the restore would undo."""

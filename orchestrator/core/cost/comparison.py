@@ -1,9 +1,9 @@
-"""Compare the keys of the live cluster with the keys in a snapshot.
+"""Compare the keys of the live cluster with the keys in a snapshot, to find the changes that a restore would undo.
 
 A key that has the same mod_revision on both sides is unchanged, because etcd uses each revision only once. This holds
-only if the cluster and the snapshot share one history, which the live keys themselves reveal: every key that was last
-written at or before the snapshot's revision must be in the snapshot with the same mod_revision. If any key is not,
-only the names of the keys can be compared.
+only if the live cluster descends from the snapshot, so that both share one history. The live keys reveal whether that
+is so: every key that was last written at or before the snapshot's revision must be in the snapshot with the same
+mod_revision. If any key breaks this rule, only the names of the keys can be compared.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from orchestrator.core.hosts.host_facts import HostFacts
 
 OTHER_NAMESPACES = "(others)"
-_ROW_BYTES, _NAME_BYTES = 2000, 60
+"""The namespace of the row that combines all further namespaces of a resource once there are too many rows."""
+_ROW_BYTES, _NAME_BYTES = 2000, 60  # the estimated memory for a new row, and for each further name in a row
 
 
 @dataclass(slots=True)
@@ -49,7 +50,9 @@ class _Tally:
 class KeyComparison:
     """A comparison that receives the live keys one at a time and then reports how they differ from the snapshot.
 
-    Memory use is bounded: each row of the result lists only a few names, and after a few thousand rows all further
+    ``index`` holds the snapshot's keys, and ``prefix`` is the etcd key prefix of the Kubernetes objects.
+
+    Memory use is bounded. Each row of the result lists only a few names. After a few thousand rows, all further
     namespaces of a resource share one row. With ``all_names``, every name is kept and memory use is not bounded.
     """
 
@@ -61,13 +64,14 @@ class KeyComparison:
         self._tallies: dict[tuple[str, str, ChangeKind], _Tally] = {}
         self._name_budget = NameBudget()
         self._same_history = True
-        # Only used with `all_names`: the tally and name prefix of each key directory, to avoid parsing every key.
+        # With `all_names`, this caches the tally and the name prefix for each key "directory" (the part before the
+        # last slash), so that not every key has to be parsed.
         self._tally_by_directory: dict[tuple[bytes, ChangeKind], tuple[_Tally, str]] = {}
 
     def add(self, user_key: bytes, mod_revision: int) -> None:
-        """Compare one live key, given the revision at which it was last written.
+        """Compare one live key with the snapshot. ``mod_revision`` is the revision at which the key was last written.
 
-        Raises ResponseError if the names take too much memory.
+        Raises ResponseError if the collected names take too much memory.
         """
         stored_revision = self._index.pop(user_key)
         if stored_revision == mod_revision:
@@ -111,7 +115,8 @@ class KeyComparison:
                 name_prefix = key.full_name.removesuffix(name.decode("utf-8", "replace"))
                 self._tally_by_directory[directory, change] = tally, name_prefix
         elif len(tally.names) < (MAX_EXTERNAL_NAMES if key.resource in EXTERNAL_RESOURCES else MAX_SAMPLE_NAMES):
-            if change is ChangeKind.CREATED:  # other names come from the snapshot, so a host cannot inflate them
+            # Only new names count against the budget. The others are in the snapshot, so a faulty host cannot add any.
+            if change is ChangeKind.CREATED:
                 self._name_budget.charge(
                     key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
                 )
@@ -187,7 +192,10 @@ def deleted_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[s
 
 
 def explain_no_comparison(facts_by_host: Mapping[str, HostFacts]) -> str:
-    """Explain that nothing was compared because no etcd member responds, and say when etcd last wrote, if known."""
+    """Return a message that says that no etcd member responds, so the changes since the snapshot are unknown.
+
+    The message includes the time of etcd's last write if that is known.
+    """
     reason = "no member responds, so changes since the snapshot are unknown"
     written_s, host = last_database_write(facts_by_host)
     if not written_s:
@@ -196,5 +204,5 @@ def explain_no_comparison(facts_by_host: Mapping[str, HostFacts]) -> str:
 
 
 def last_database_write(facts_by_host: Mapping[str, HostFacts]) -> tuple[int, str]:
-    """Return the Unix time of the latest write to any member's database (0 if unknown), and the master's name."""
+    """Return the Unix time of the latest write to any member's database (0 if unknown), and that member's host."""
     return max(((facts.volume.data_written_s, name) for name, facts in facts_by_host.items()), default=(0, ""))

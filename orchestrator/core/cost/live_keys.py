@@ -16,7 +16,7 @@ KEYS_PER_PAGE = 10_000
 """The number of keys per page. A page takes 2 MB on the host, about 300 kB on the wire, and 0.1 s of etcd's time."""
 
 MAX_KEYS = 10_000_000
-"""A bound that no real cluster reaches: etcd recommends at most 8 GiB, and an object takes about 1 kB or more."""
+"""More keys than any real cluster has: etcd recommends at most 8 GiB, and an object takes about 1 kB or more."""
 
 FIRST_KEY = b"\0"
 """The smallest possible etcd key. A range that starts here includes all keys."""
@@ -40,7 +40,7 @@ class KeyPage:
 
 
 def newest_serving_member(facts_by_host: Mapping[str, HostFacts]) -> HostFacts | None:
-    """Return the master whose etcd member has the highest revision among those that serve clients, or None."""
+    """Return the master whose etcd member serves clients and has the highest revision, or None if no member serves."""
     serving = [
         facts
         for facts in facts_by_host.values()
@@ -63,7 +63,8 @@ def key_page_query(facts: HostFacts, first_key: bytes, revision: int, limit: int
 def read_key_page(stdout: bytes) -> KeyPage:
     """Parse the output of ``key_page_query``.
 
-    Raises ResponseError if the output is invalid, or with the member's error message if it refused the request.
+    Raises ResponseError if the output is invalid or the member refused the request. In the latter case, the error
+    quotes the member's message.
     """
     response = read_range(stdout)
     keys = tuple((pair.key, pair.mod_revision) for pair in response.kvs)

@@ -1,1 +1,1 @@
-"""Decide from the hosts' output whether a run achieved its goal. A check that establishes this is called a proof."""
+"""Decide from the hosts' output whether an executed plan achieved its goal. Such a check is called a proof."""

@@ -1,6 +1,7 @@
-"""Prove that the members agree with one another after an undo, when no snapshot defines what they must contain.
+"""Prove that the etcd members agree with one another, for example after a rollback.
 
-The input is the output of ``templates/host/start/is_equal.sh`` on each master.
+This check is used when no snapshot defines what the members must contain. The input is the output of
+``templates/host/start/is_equal.sh`` on each master.
 """
 
 from __future__ import annotations
@@ -23,10 +24,12 @@ class AgreementOutput:
     """The output of ``is_equal.sh`` for one member.
 
     Attributes:
-        hashes: The member's HashKV at its newest revision and at a rounded revision.
-        files: The member's data files, one `device inode birth size path` line each.
-        returned: The files that a rollback put back, in the same format. It is empty if nothing was put back, and
-            `none` if there was no old data.
+        hashes: The member's HashKV at its newest revision, and at that revision rounded down. Rounding gives the
+            members a common revision while clients are writing.
+        healthy: Whether the member's `/health` reports success, which requires a quorum.
+        files: The member's data files, with one `device inode birth size path` line per file.
+        returned: The files that a rollback put back, in the same format. The value is empty if nothing was put back,
+            and `none` if there was no old data.
         armed: The files that would trigger a restore at the member's next start.
         fatal_log_line: The log line in which etcd says why it exited, if it did.
     """
@@ -44,6 +47,7 @@ FACTS = {
     "lib/hashkv.sh": "hashkv_round round",
     "start/is_equal.sh": "armed files hashkv_now hashkv_round health last_words members returned round",
 }
+"""The facts that this module reads, by the script that prints them."""
 
 
 def read_agreement_output(text: str) -> AgreementOutput:
@@ -69,10 +73,10 @@ def judge_equal(
     The verdict is yes if all of the following hold:
 
     - Every member responds and has a quorum.
-    - All report the same cluster id. If ``expect`` has the old ``cluster_id``, it must be that one.
-    - All report the same HashKV at a common revision.
-    - Each member runs on the files that were put back.
-    - No restore is set up for the next start.
+    - All members report the same cluster id, which equals ``expect["cluster_id"]`` if that is set.
+    - All members report the same HashKV at a common revision.
+    - If a rollback put files back, each member runs on those files.
+    - No file is left that would trigger a restore at the next start.
 
     If ``hashed`` is false, the output has no hashes, and yes only means that the members are ready to be compared.
     """
@@ -99,7 +103,7 @@ def judge_equal(
 
 
 def _failure_reason(member: AgreementOutput, cluster_id: str) -> str:
-    """Return what is wrong with the member that waiting cannot fix, or an empty string."""
+    """Describe a problem of the member that waiting cannot fix. Return an empty string if there is none."""
     if cluster_id and member.cluster_id and member.cluster_id != cluster_id:
         return f"its cluster id is {member.cluster_id}, but the old one was {cluster_id}"
     if member.hashes and member.returned not in ("", "none") and not find_old_files(member.files, member.returned):

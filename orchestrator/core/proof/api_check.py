@@ -1,8 +1,11 @@
-"""Prove that the API servers serve the restored cluster. The proof for etcd itself is in `core.proof.restored`.
+"""Prove that the API servers serve the restored cluster.
 
 The result says what is proven, what failed, and what could not be checked. Nothing here depends on a clock. A lease
-counts as renewed since the restore if its resourceVersion, which is the revision that wrote it, is newer than the
-restored revision. A watch counts as fresh if it delivers a lease renewal while the query runs.
+counts as renewed since the restore if its resourceVersion (the revision of its last write) is newer than the restored
+revision. A watch counts as fresh if it delivers a lease renewal while the query runs.
+
+etcd itself is checked in `core.proof.restored`. The parameter ``proof`` is the result of that check. It is None in a
+resumed run if an earlier process has already made the check.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ class ApiCheckResult(Frozen):
     Attributes:
         answers: The responses of each API server.
         counted: The number of resources whose object counts were compared with the snapshot.
-        uncounted: The snapshot's resources that no API serves under a known name.
+        uncounted: The resources that are in the snapshot, but are not served under any known API name.
         unchecked: What could not be checked, and why.
         ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
     """
@@ -57,7 +60,7 @@ class ApiCheckResult(Frozen):
 
     @property
     def fully_queried(self) -> tuple[ApiServerResponses, ...]:
-        """The responses of the API servers that responded to more than `/readyz`."""
+        """The responses of the ready API servers that also responded to the requests other than `/readyz`."""
         return tuple(server for server in self.answers if server.is_fully_queried)
 
     @property
@@ -77,7 +80,7 @@ _SHOW_LEASES = ("get", "leases", "--all-namespaces")
 def judge_api_servers(
     plan: Plan, responses: Sequence[ApiServerResponses], proof: Proof | None, evidence: Evidence | None
 ) -> ApiCheckResult:
-    """Judge all API servers. ``proof`` is this attempt's proof of etcd, and ``evidence`` is what etcd contains now."""
+    """Judge the responses of all API servers. ``evidence`` describes the current content of etcd."""
     expected = expected_counts(plan)
     api_names = {name: api_resource(name) for name in expected}
     checked = [server for server in responses if server.is_fully_queried]
@@ -145,7 +148,10 @@ def _list_failures(checked: Sequence[ApiServerResponses]) -> Iterator[ApiFailure
 
 
 def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
-    """Yield a failure for each API server lease from the snapshot that is not renewed. Most expire within 15 s."""
+    """Yield a failure for each API server lease that came back with the snapshot and has not been renewed.
+
+    Most of these leases expire within 15 s.
+    """
     for lease in evidence.stale if evidence else ():
         if lease.kind is StaleKind.API_SERVER:
             problem = (
@@ -156,7 +162,7 @@ def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
 
 
 def may_be_transient(plan: Plan, served: ApiCheckResult, proof: Proof | None) -> bool:
-    """Return whether the only failures come from the comparison with etcd.
+    """Return whether the check failed only in comparing the API servers with etcd. ``served`` is the check's result.
 
     Such failures may disappear on a retry, because objects and leases come and go during the comparison.
     """
@@ -242,13 +248,14 @@ def _count_mismatches(
 ) -> Iterator[ApiFailure]:
     """Yield a failure for each resource whose object count on an API server is implausible.
 
-    Clients write again as soon as the first API server is up, so any count between the snapshot's and etcd's current
-    one is accepted. ``expected`` maps each resource to its API name and its count in the snapshot.
+    Clients write again as soon as the first API server is up. Any number between the count in the snapshot and the
+    current count in etcd is therefore accepted. ``expected`` maps each resource to its API name and its count in the
+    snapshot.
     """
     for server in checked:
         for name, (api_name, in_snapshot) in expected.items():
             count, in_etcd = server.counts.get(api_name), etcd_counts.get(name, in_snapshot)
-            if count is None and api_name not in server.errors:  # another API server has counted it
+            if count is None and api_name not in server.errors:  # some other API server does serve this resource
                 problem = f"its API server does not serve {name}"
                 yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=("api-resources",))
             elif count is not None and not min(in_snapshot, in_etcd) <= count <= max(in_snapshot, in_etcd):

@@ -1,4 +1,4 @@
-"""Build the queries that check the API servers after a run, and parse their output.
+"""Build the queries that check the API servers after a restore or a rollback, and parse their output.
 
 Each host runs `templates/host/observe/api.sh`. `core.proof.api_check` judges the parsed responses.
 """
@@ -22,6 +22,7 @@ from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
 
 API_READY_SCRIPT = "api/is_ready.sh"
+"""The script with which a plan waits for an API server. The queries here reuse its port and addresses."""
 
 _SELF_MANAGED_NAMES = """
 certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
@@ -41,14 +42,14 @@ class ApiServerResponses(Frozen):
 
     Attributes:
         readyz: `ok`, or the readiness checks that fail.
-        unasked: Why nothing but `/readyz` was requested, if that is the case.
-        fault: Why the requests other than `/readyz` got no usable response, if that is the case.
+        unasked: The reason why only `/readyz` was requested, such as a missing kubeconfig. Otherwise it is empty.
+        fault: The reason why the requests other than `/readyz` got no usable response. Otherwise it is empty.
         counts: The number of objects for each `GROUP/RESOURCE`, or null if the resource could not be listed.
         errors: The HTTP status and message for each resource that is served but could not be listed.
         renewed: The nodes for which a watch delivered a lease renewal.
         nodes: The status of each Node, as kubectl shows it.
-        leaders: The revision of the leader lease of the controller-manager and of the scheduler, or null if there is
-            no such lease.
+        leaders: For the controller-manager and the scheduler, the revision at which the leader lease was last written,
+            or null if there is no such lease.
     """
 
     host: str
@@ -72,7 +73,7 @@ class ApiServerResponses(Frozen):
         return self.is_ready and not self.unasked and not self.fault
 
     def with_renewals_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
-        """Return a copy with the lease renewals from an earlier query, for use after a query that did not watch."""
+        """Return a copy with the lease renewals of ``earlier``. Use this if the latest query ran without a watch."""
         return self.model_copy(update={"renewed": earlier.renewed})
 
 
@@ -80,7 +81,7 @@ class ApiServerResponses(Frozen):
 
 
 def api_server_queries(plan: Plan) -> dict[str, Script]:
-    """Return the query for each host whose API server the plan waits for.
+    """Return a query for each API server that the plan checks for readiness, by host.
 
     The result is empty unless the plan is a restore or a rollback.
     """
@@ -124,6 +125,7 @@ def expected_counts(plan: Plan) -> dict[str, int]:
 # --- Responses ----------------------------------------------------------------------------------------------
 
 FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 def read_api_responses(host: str, output: str) -> ApiServerResponses:
@@ -187,7 +189,7 @@ def _object_counts(text: str) -> Iterable[tuple[str, int | None]]:
 def _list_errors(text: str) -> Iterable[tuple[str, str]]:
     for line in text.splitlines():
         resource, status, _, message = (*line.split(" ", 3), "", "", "")[:4]
-        if status not in ("200", "404"):  # only 404 means that no API serves it
+        if status not in ("200", "404"):  # 404 is not an error: it means that no API serves the resource
             yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:220])
 
 
@@ -201,10 +203,10 @@ def _lease_revision(body: str) -> int | None:
 
 
 def single_object(body: str) -> dict[str, Any] | None:
-    """Return the only object in an API server's list response, with its kind, or None if the list is empty.
+    """Return the only object in an API server's list response, with its `kind` set, or None if the list is empty.
 
-    The scripts in plans of earlier releases request the object itself, so a bare object is accepted too. Raises
-    LookupError if the API server rejected the request, or if the response is not an object.
+    A bare object is accepted too, because plans of earlier releases contain scripts that request the object itself.
+    Raises LookupError if the API server rejected the request, or if the response is not an object.
     """
     try:
         response = json.loads(body)

@@ -1,8 +1,10 @@
-"""Collect evidence of what a restored cluster contains. It supplements the proof in the run's report.
+"""Collect evidence of what a restored cluster contains, for the report of the restore.
+
+The evidence supplements the proof, which is the check that every member has the snapshot's hash.
 
 The inputs are each member's output of `templates/host/observe/contents.sh` and the list of live keys. Only keys and
-revisions are read, never the contents of objects. A lease whose revision is not newer than the snapshot's has not been
-renewed since the restore.
+revisions are read, never the contents of objects. A lease counts as renewed since the restore only if its revision is
+newer than the snapshot's.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ from orchestrator.frozen import Frozen, HashNumber
 from orchestrator.kubernetes.registry import read_key
 
 _LEASES, _NODE_LEASES = "leases", "kube-node-lease"
-_ROW_BYTES = 600
+_ROW_BYTES = 600  # the estimated memory for one recorded name, apart from its text
 _ALARM = re.compile(r"alarm:(\w+)")
 
 
@@ -38,8 +40,12 @@ class MemberEvidence(Frozen):
     """What one member reports after the restore. Numbers that it did not report are null.
 
     Attributes:
+        member: The member's name.
+        id: The member id that the member reports.
         id_predicted: The member id that the plan predicted.
-        hash_kv: The HashKV at the restored revision, from the latest query or else from the proof.
+        version: The version of etcd.
+        hash_kv: The HashKV at the restored revision. If the latest query returned no comparable hash, this is the hash
+            with which the restore was verified.
         keys_then: The number of keys at the restored revision.
         keys_now: The number of keys at the member's newest revision.
     """
@@ -58,9 +64,12 @@ class MemberEvidence(Frozen):
 
 
 class ResourceEvidence(Frozen):
-    """The object counts of one resource before the restore, in the snapshot, and now.
+    """The object counts of one resource.
 
-    ``before`` is null if no member responded when the plan was made.
+    Attributes:
+        before: The count before the restore, or null if no member responded when the plan was made.
+        snapshot: The count in the snapshot.
+        now: The count after the restore.
     """
 
     resource: str
@@ -82,9 +91,11 @@ class StaleKind(StrEnum):
 
 
 class StaleObject(Frozen):
-    """A node or an API server that the snapshot brought back, and whose lease has not been renewed since.
+    """A node or an API server that came back with the snapshot and has not renewed its lease since the restore.
 
-    ``command`` removes it. The command must run on ``host`` or, if that is empty, on any machine with kubectl.
+    Attributes:
+        host: The host on which to run ``command``. If it is empty, any machine with kubectl will do.
+        command: The shell command that removes the stale object.
     """
 
     kind: StaleKind
@@ -99,6 +110,7 @@ class Evidence(Frozen):
     Attributes:
         revision: The revision of every member right after the restore.
         snapshot_keys: The number of live keys in the snapshot file.
+        stale: The nodes and API servers that have not renewed their lease since the restore.
         missing: Descriptions of what could not be read.
     """
 
@@ -111,12 +123,13 @@ class Evidence(Frozen):
 
 
 def contents_query(etcd: EtcdConfig, revision: int) -> Script:
-    """Return the query that asks a member for its hash and key count, both now and at the restored revision."""
+    """Return the query for a member's hash and key count, at its newest revision and at the restored ``revision``."""
     values = peer_values(etcd) | client_values(etcd) | {"revision": str(revision)}
     return Script(file="observe/contents.sh", values=values, timeout_s=INSPECT_MEMBER_S)
 
 
 FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 def read_member_evidence(
@@ -124,7 +137,8 @@ def read_member_evidence(
 ) -> MemberEvidence:
     """Parse one member's output of `observe/contents.sh`.
 
-    ``ids`` are the ids that the plan predicts. ``proof`` is None if an earlier attempt proved the restore.
+    ``ids`` are the ids that the plan predicts. ``proof`` is None in a resumed run if an earlier process has already
+    verified the restore.
     """
     facts = {name: parse_http(text).body for name, text in parse_facts(output).items()}
     status = _status_or_none(facts.get("status", ""))
@@ -169,7 +183,12 @@ def _count_or_none(body: str) -> int | None:
 
 @dataclass(slots=True)
 class KeyCensus:
-    """A counter of the live keys by resource, which also records when each node and API server renewed its lease."""
+    """Counts the live keys by resource, and records the revision of each node's and each API server's lease.
+
+    Attributes:
+        prefix: The etcd key prefix of the Kubernetes objects.
+        snapshot_revision: The revision right after the restore. A lease with a newer revision has been renewed.
+    """
 
     prefix: str
     snapshot_revision: int
@@ -194,7 +213,10 @@ class KeyCensus:
             self._node_leases[object_key.name] = mod_revision
 
     def resource_counts(self, planned: tuple[ResourceCount, ...]) -> tuple[ResourceEvidence, ...]:
-        """Return the counts of each resource that is in the snapshot, existed when the plan was made, or exists now."""
+        """Return each resource's object counts before the restore, in the snapshot and after the restore.
+
+        ``planned`` holds the counts that were taken when the plan was made.
+        """
         before = {row.resource: row for row in planned}
         compared = any(row.live is not None for row in planned)
         rows = []

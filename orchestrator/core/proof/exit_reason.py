@@ -1,12 +1,12 @@
-"""Explain why a member does not respond, using the last fatal line in its etcd's log."""
+"""Explain why an etcd member does not respond, using the last fatal line in its log."""
 
 from __future__ import annotations
 
 import re
 
 MAX_REASON_CHARS = 200
-"""The most characters of a host's log that one reason quotes."""
-_MAX_LINE_CHARS = 20_000  # the pattern takes 250 bytes of memory for each character
+"""How many characters of etcd's log message an explanation quotes at most."""
+_MAX_LINE_CHARS = 20_000  # matching _JSON_STRING_FIELD takes 250 bytes of memory per character
 _JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
 
 
@@ -20,7 +20,10 @@ def explain_no_response(fatal_log_line: str) -> str:
 
 
 def _extract_message(line: str) -> str:
-    """Extract the message and the error from a log line: JSON, JSON wrapped in Docker's JSON, or plain text."""
+    """Extract the message and the error from a log line.
+
+    The line may be JSON, JSON inside Docker's JSON log format, or plain text.
+    """
     text = re.sub(r"\\(.)", r"\1", line) if '"log":"' in line else line
     parts = [match[1] for name in ("msg", "error") if (match := re.search(_JSON_STRING_FIELD.format(name), text))]
     return ": ".join(parts).replace('\\"', '"') or line

@@ -1,8 +1,8 @@
-"""Compare the HashKV values of several members.
+"""Compare the HashKV values of several etcd members.
 
 Each member reports two hashes: one at its newest revision, and one at that revision rounded down
-(`templates/host/lib/hashkv.sh`). While clients are writing, the members are rarely queried at the same newest
-revision, but the rounded revision is the same for all.
+(`templates/host/lib/hashkv.sh`). While clients are writing, each member is usually at a different newest revision when
+it is queried. The rounded revision gives the members a common point of comparison.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
     """Parse HashKV responses, and skip those that contain no hash.
 
-    Each response is paired with the revision that was requested, or 0 for the newest. The response itself does not say:
-    its header always has the newest revision (etcd 3.5, server/etcdserver/corrupt.go, hashKVHandler).
+    Each argument pairs a response body with the revision that was requested, or 0 for the newest. The body does not say
+    which revision was hashed: its header always has the newest revision (etcd 3.5, server/etcdserver/corrupt.go,
+    hashKVHandler).
     """
     hashes = []
     for body, requested_revision in responses:

@@ -1,6 +1,7 @@
-"""Judges: functions that turn the output of a probe's queries into a verdict.
+"""Judges: functions that turn the output of a probe into a verdict.
 
-Where a query can inspect the host's state, that state counts rather than a step's exit status.
+A probe is a set of read-only queries that checks a condition on the hosts. Wherever a query can inspect a host's state,
+the verdict rests on that state, not on the exit status of the command that was meant to change the state.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from orchestrator.kubernetes.nodes import read_lease, read_node
 def judge_probe(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
     """Return the verdict on a probe. ``outputs`` are the results of its queries, in the same order.
 
-    ``hashed`` is passed on to ``judge_equal``.
+    ``hashed`` matters only when members are compared with one another. If it is false, the outputs contain no hashes,
+    and yes only means that the members are ready to be compared.
     """
     host_outputs = [(query.host, output) for query, output in zip(probe.looks, outputs, strict=True)]
     if probe.judge is Judge.NODE:  # this judge does not need a response from every master
@@ -69,10 +71,11 @@ FACTS = {
     "start/is_restored.sh": "armed files hashkv hashkv_now health kept last_words members witnessed",
     "workers/is_node_ready.sh": "leases minions served_lease served_node",
 }
+"""The facts that this module reads, by the script that prints them."""
 
 
 def read_restore_output(output: Output) -> RestoreOutput:
-    """Parse the output of `is_restored.sh`."""
+    """Parse the output of `start/is_restored.sh`, which reports the state of a restored etcd member."""
     facts = parse_facts(output.text)
     members = parse_http(facts.get("members", ""))
     return RestoreOutput(
@@ -92,7 +95,7 @@ def read_restore_output(output: Output) -> RestoreOutput:
 
 
 def _member_ids(body: str) -> frozenset[str]:
-    """Return the ids in a member list, or an empty set if the response is not one."""
+    """Return the ids in a member list, or an empty set if the response is not a member list."""
     try:
         return frozenset(member.id for member in parse_members(body))
     except ResponseError:
@@ -100,10 +103,10 @@ def _member_ids(body: str) -> frozenset[str]:
 
 
 def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
-    """Judge whether a worker has restarted and its Node is back.
+    """Judge whether a worker has restarted and its Node is Ready again.
 
-    The first output is the worker's own and ends with its start time. The others are the masters' queries of the
-    worker's Node and lease.
+    The first output comes from the worker, and ends with the time of the restart. The other outputs come from the
+    masters, which read the worker's Node and lease.
     """
     worker, worker_output = host_outputs[0]
     if worker_output.failure:
@@ -119,7 +122,8 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
             reasons += [] if output.failure else [_node_pending_reason(output, restarted_at_s)]
         except (ResponseError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
             faults.append(f"cannot read its Node: {error}")
-    if 2 * reasons.count("") > len(reasons):  # a majority, so that no single master lets the next workers restart
+    # Require a majority, so that one faulty master cannot allow the next batch of workers to restart.
+    if 2 * reasons.count("") > len(reasons):
         return ProbeVerdict(ProbeAnswer.YES)
     return ProbeVerdict(ProbeAnswer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
 
@@ -127,7 +131,8 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
 def _node_pending_reason(output: Output, restarted_at_s: int) -> str:
     """Return why the Node is not back yet, or an empty string. Raises ResponseError, ObjectError or LookupError.
 
-    ``restarted_at_s`` is in seconds since 1970 by the worker's own clock, which also dates the lease's renewals.
+    ``restarted_at_s`` is in seconds since 1970 by the worker's own clock. The lease's renewal time comes from the same
+    clock, so the two can be compared.
     """
     facts = parse_facts(output.text)
     lease = read_lease(_object_from_api(facts.get("served_lease", "")) or _object_from_etcd(facts.get("leases", "")))

@@ -1,7 +1,8 @@
 """Find the pods that were started before the restore.
 
-Such pods still watch with old revisions, which the restored cluster reuses for other changes. This matters only without
-a revision bump; see `core.checks.bump`. The hosts report ages instead of timestamps, because their clocks differ.
+Such pods still watch with old revision numbers, which the restored cluster reuses for other changes. This matters only
+if the restore does not bump the revision; see `core.checks.bump`. The hosts report ages instead of timestamps, because
+their clocks differ.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
 """The command that restarts the old pods."""
 
 FACTS = {"observe/pods.sh": "pods restored"}
+"""The facts that this module reads, by the script that prints them."""
 
 OldPods = Mapping[str, tuple[str, ...]]
 """The old pods as `NAMESPACE/NAME`, by host."""
@@ -30,8 +32,9 @@ class ContainerAges:
     """The ages that one host reports, in seconds.
 
     Attributes:
-        restored_s: How long ago a run started etcd or the API server on this host, or None if no run did.
-        containers: The pod name and the age of each container.
+        restored_s: How long ago a restore or a rollback started etcd or the API server on this host, or None if that
+            has not happened.
+        containers: A pair of pod name and age for each container.
     """
 
     restored_s: int | None
@@ -39,7 +42,10 @@ class ContainerAges:
 
 
 def pod_age_queries(plan: Plan) -> dict[str, Script]:
-    """Return the query for each host if the run leaves old watches stale, and no queries otherwise."""
+    """Return the query for the container ages, by host.
+
+    The result is empty unless the plan is a restore or a rollback without a revision bump.
+    """
     if plan.kind not in ("restore", "rollback") or plan.bump:
         return {}
     hosts = (*plan.inventory.hosts_to_stop, *plan.inventory.workers)
@@ -59,7 +65,7 @@ def read_ages(text: str) -> ContainerAges:
 
 
 def find_old_pods(ages_by_host: Mapping[str, ContainerAges]) -> OldPods:
-    """Return the pods that have a container that started before the first master was restored."""
+    """Return the old pods. A pod is old if one of its containers started before the first master was restored."""
     restored_s = max((ages.restored_s for ages in ages_by_host.values() if ages.restored_s is not None), default=None)
     if restored_s is None:
         return {}

@@ -1,17 +1,18 @@
-"""Prove that the members were restored from the snapshot.
+"""Prove that the etcd members were restored from the snapshot.
 
 Health proves nothing here: a cluster that ignored the restore is also healthy, has a quorum and agrees with itself.
 Each member must pass two checks:
 
-- Its HashKV at the snapshot's last revision equals the one computed from the snapshot file.
-- Its raft log is new: it uses no file of the old data.
+- Its HashKV at the snapshot's last revision equals the HashKV that was computed from the snapshot file.
+- Its raft log is new: the member uses none of the data files from before the restore.
 
-Together, the members must have one cluster id, equal hashes and a quorum, and nothing may be left that would trigger
+Together, the members must have one cluster id, equal hashes and a quorum. No file may be left that would trigger
 another restore at the next start.
 
-A member that starts late may find that the API servers have already compacted the snapshot's revision, so it can never
-report its hash at that revision. It is still proven if its raft log is new and its current hash equals that of a member
-that passed both checks, because a HashKV covers every key and everything that raft has added since.
+If a member starts late, the API servers may already have compacted the snapshot's revision. That member can never
+report its hash at this revision. It still counts as restored if its raft log is new and its current hash equals the
+hash of a member that passed both checks. This is enough, because a HashKV covers every key, including everything that
+raft has added since the restore.
 """
 
 from __future__ import annotations
@@ -39,8 +40,8 @@ class RestoreOutput:
         old_files: The member's data files before the restore.
         armed: The files that would trigger another restore at the next start.
         hashkv_at_start: The HashKV at the snapshot's revision, if it was recorded right after the member started.
-        hashkv_round: The HashKV at ``round_revision``. If etcd refuses the snapshot's revision, the script requests
-            this hash, so that the member can be compared with the others.
+        hashkv_round: The HashKV at ``round_revision``. The script requests this hash if etcd cannot hash the
+            snapshot's revision, so that the member can be compared with the others.
         round_revision: The member's newest revision, rounded down so that all members use the same one.
         members: The ids of all members of this member's cluster.
         fatal_log_line: The log line in which etcd says why it exited, if it did.
@@ -63,7 +64,8 @@ class RestoreOutput:
 def judge_member(host: str, member: RestoreOutput, expected: RestoredState) -> ProbeVerdict:
     """Judge whether one member has the snapshot's hash and a new raft log.
 
-    If the snapshot's revision is already compacted, the verdict is yes, but has a ``late_reason`` instead of a proof.
+    If the snapshot's revision is already compacted, the hash cannot be checked. The verdict is then yes, with a
+    ``late_reason`` and no ``proof``, and ``judge_cluster`` compares the member with the others.
     """
 
     def verdict(answer: ProbeAnswer, reason: str) -> ProbeVerdict:
@@ -126,12 +128,12 @@ def _judge_hash(host: str, hashkv: HashKv, expected: RestoredState, cluster_id: 
 
 
 def find_old_files(files: str, files_before: str) -> tuple[str, ...]:
-    """Return the paths in ``files`` that are files of the old data: those with the same inode and birth time.
+    """Return the paths in ``files`` that have the same inode and birth time as a file in ``files_before``.
 
     Both lists have a `device inode birth size path` line per file. The device number is ignored, because it may change
     at a reboot. If the file system has no birth times (0), the inode alone decides. That is safe because the old inodes
-    cannot be reused: the old data, or a link to it, keeps them allocated. The database and the WAL may be on different
-    disks, so a file is compared only with old files of its own kind.
+    cannot be reused: the old data, or a hard link to it, still exists. The database and the WAL may be on different
+    disks, so a database is compared only with old databases, and a WAL file only with old WAL files.
     """
     old_identities = _identities(files_before)
     return tuple(path for identity, path in _identities(files).items() if identity in old_identities)
@@ -180,7 +182,7 @@ def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) ->
         return ProbeVerdict(ProbeAnswer.WRONG, late)
     hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
     cluster_id = cluster_ids.pop()
-    # Compare the current hashes too: the hashes at the start do not prove that the members still agree.
+    # Compare the current hashes too: equal hashes at the snapshot's revision do not prove that the members still agree.
     comparison = judge_hashes(hashes, cluster_id)
     reasons = comparison.reasons | {
         host: reason for host, member in outputs.items() if (reason := _pending_reason(member))
@@ -194,7 +196,7 @@ def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) ->
 
 
 def _hashes(member: RestoreOutput, expected: RestoredState) -> tuple[HashKv, ...]:
-    # If one response is enough, the script sends only one request and prints its response for both fields.
+    # If one request gives both hashes, the script prints the same response as `hashkv` and as `hashkv_now`.
     newest = "" if member.hashkv_now == member.hashkv else member.hashkv_now
     return read_hashes((member.hashkv, expected.revision), (newest, 0), (member.hashkv_round, member.round_revision))
 

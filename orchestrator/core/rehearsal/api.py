@@ -1,6 +1,6 @@
-"""Check a rehearsed snapshot with a temporary API server.
+"""Check a snapshot with a temporary API server during a rehearsal (a trial restore into a temporary etcd).
 
-The check lists every object, which forces the API server to decode and decrypt it.
+The check lists all objects, which forces the API server to decode and decrypt each one.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from orchestrator.kubernetes.api_groups import api_resource
 from orchestrator.kubernetes.contents import Contents
 
 ETCD_CLIENT_URL = "unix://client:0"
+"""The URL of the temporary etcd: a Unix socket named `client:0` in the rehearsal's working directory."""
 API_SERVER_BINARY = "kube-apiserver"
 TOKEN_FILE, SERVICE_ACCOUNT_KEY_FILE, EGRESS_FILE, CERTIFICATE_DIRECTORY = (
     "token.csv",
@@ -26,7 +27,7 @@ TOKEN_FILE, SERVICE_ACCOUNT_KEY_FILE, EGRESS_FILE, CERTIFICATE_DIRECTORY = (
     "egress.json",
     "certificates",
 )
-"""Names in a rehearsal's directory. On a host, templates/host/lib/throwaway_api.sh creates these files."""
+"""File names in the rehearsal's working directory. On a host, templates/host/lib/throwaway_api.sh creates them."""
 BLOCKED_EGRESS_CONFIG = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",
@@ -41,7 +42,8 @@ BLOCKED_EGRESS_CONFIG = {
 _OPTIONS = (
     f"--etcd-servers={ETCD_CLIENT_URL}",
     "--bind-address=127.0.0.1",
-    "--advertise-address=192.0.2.1",  # never published; without an address, the API server needs a default route
+    # This address is never published. Without it, the API server would need a default route.
+    "--advertise-address=192.0.2.1",
     f"--cert-dir={CERTIFICATE_DIRECTORY}",
     f"--token-auth-file={TOKEN_FILE}",
     "--anonymous-auth=false",
@@ -56,16 +58,16 @@ _OPTIONS = (
     f"--egress-selector-config-file={EGRESS_FILE}",
 )
 API_READY_TIMEOUT_S = 300.0
-"""How long to wait for the API server. It reads all CRDs before it is ready, which takes minutes on a busy machine."""
+"""How long to wait until the API server is ready. It first reads all CRDs, which takes minutes on a busy machine."""
 API_MEMORY_BYTES = 512 << 20
 """The memory that an API server without a watch cache needs."""
 LIST_PAGE_SIZE = 500
 """The number of objects to request at a time. kubectl uses the same number."""
 METADATA_ONLY_MEDIA_TYPE = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-"""The media type for a list of the objects' metadata only. The API server still reads the whole objects for it."""
+"""The media type that requests only the objects' metadata. The API server still has to read the whole objects."""
 _DELETED_BY_SERVER = frozenset(("/events", "coordination.k8s.io/leases", "apiregistration.k8s.io/apiservices"))
-"""Resources whose objects the API server itself deletes: expired ones, and APIs that its version does not have."""
-_WEBHOOK_ERROR, _NOT_STORED = "conversion webhook", "componentstatuses"
+"""Resources whose objects the API server may delete itself: expired objects, and APIs that its version lacks."""
+_WEBHOOK_ERROR, _NOT_STORED = "conversion webhook", "componentstatuses"  # the latter resource is not stored in etcd
 _RESOURCE = re.compile(r"[a-z0-9.-]*/[a-z0-9-]+")
 _START_LINE = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) Kubernetes (v[0-9A-Za-z.+-]{1,60})")
 
@@ -89,7 +91,11 @@ class ApiRehearsal(Frozen):
     """The result of listing a snapshot's objects through a temporary API server.
 
     Attributes:
-        faults: A message for each resource that the API server cannot read or that lacks objects.
+        version: The version of the API server.
+        ready_s: How long the API server took to become ready.
+        resources: The number of resources that were listed.
+        objects: The number of objects that were listed.
+        faults: A message for each resource that the API server cannot read, or for which it lists too few objects.
         unread: The resources that cannot be read without one of the cluster's conversion webhooks.
     """
 
@@ -104,9 +110,9 @@ class ApiRehearsal(Frozen):
 def server_options(prefix: str, encryption: str, api_flags: Sequence[str] | None = None) -> tuple[str, ...]:
     """Return the API server's command-line options, except its port.
 
-    ``encryption`` is the path of the encryption configuration, or empty. ``api_flags`` are the master's
-    `--runtime-config` and `--feature-gates` options. If they are None because there is no master to query, all beta
-    APIs are enabled.
+    ``prefix`` is the etcd key prefix of the objects. ``encryption`` is the path of the encryption configuration, or
+    empty. ``api_flags`` are the `--runtime-config` and `--feature-gates` options of a master's API server. Pass None if
+    there is no master to query; all beta APIs are then enabled.
     """
     encryption_options = (f"--encryption-provider-config={encryption}",) if encryption else ()
     api_options = ("--runtime-config=api/beta=true", "--feature-gates=AllBeta=true") if api_flags is None else api_flags
@@ -114,9 +120,9 @@ def server_options(prefix: str, encryption: str, api_flags: Sequence[str] | None
 
 
 def refuse_encrypted(contents: Contents) -> None:
-    """Raise UsageError if the snapshot has encrypted objects.
+    """Raise UsageError if the snapshot has encrypted objects. Call this if there is no encryption configuration.
 
-    An API server without the keys would never become ready.
+    Without the keys, the API server would never become ready.
     """
     if contents.encryption:
         keys = ", ".join(
@@ -126,7 +132,7 @@ def refuse_encrypted(contents: Contents) -> None:
 
 
 def resources_to_list(contents: Contents) -> tuple[str, ...]:
-    """Return the resources that a host must list, as `GROUP/RESOURCE`.
+    """Return the resources to list in a rehearsal on a host, as `GROUP/RESOURCE`.
 
     These are the resources in the snapshot, plus namespaces, which every cluster has.
     """
@@ -135,9 +141,9 @@ def resources_to_list(contents: Contents) -> tuple[str, ...]:
 
 
 def read_listings(contents: Contents, text: str) -> ApiRehearsal:
-    """Parse the file `listed` that ``rehearse/serve.sh`` writes, and compare it with the snapshot.
+    """Parse the listing results that ``rehearse/serve.sh`` writes to the file `listed`. Raises ResponseError.
 
-    Raises ResponseError.
+    The result compares the listed objects with ``contents``, the objects in the snapshot.
     """
     first, *lines = text.strip().split("\n")
     started = _START_LINE.fullmatch(first)
@@ -157,9 +163,9 @@ def read_listings(contents: Contents, text: str) -> ApiRehearsal:
 
 
 def group_versions(groups: ApiResponse) -> Iterator[str]:
-    """Yield the path of each API version, with each group's preferred version first.
+    """Yield the URL path of each API version in a response from `/apis`, with each group's preferred version first.
 
-    The other versions are included, because some kinds exist only there.
+    The other versions are included, because some kinds do not exist in the preferred version.
     """
     yield "/api/v1"
     for group in groups.body.get("groups", ()):
@@ -167,7 +173,10 @@ def group_versions(groups: ApiResponse) -> Iterator[str]:
 
 
 def listable_resources(path: str, resources: ApiResponse) -> Iterator[tuple[str, str]]:
-    """Yield the `GROUP/RESOURCE` name and the URL path of each resource that can be listed in an API version."""
+    """Yield the `GROUP/RESOURCE` name and the URL path of each resource that can be listed in an API version.
+
+    ``path`` is the URL path of that API version, and ``resources`` is the API server's response for this path.
+    """
     group = path.split("/")[2] if path.startswith("/apis/") else ""
     for resource in resources.body.get("resources", ()):
         if "/" not in resource["name"] and "list" in resource.get("verbs", ()) and resource["name"] != _NOT_STORED:

@@ -16,7 +16,7 @@ _BASE_TIMEOUT_S, _BYTES_PER_S = 60.0, 10 << 20
 
 
 def restore_timeout_s(size_bytes: int) -> float:
-    """Return how long etcd may take to restore a snapshot of this size. The same limit applies to starting on it."""
+    """Return how long etcd may take to restore a snapshot of this size. The same limit applies to etcd's start."""
     return _BASE_TIMEOUT_S + size_bytes / _BYTES_PER_S
 
 
@@ -48,18 +48,18 @@ class Rehearsal:
 
     @property
     def manual_outage_s(self) -> float:
-        """The estimated outage with the manual strategy, on masters as fast as this machine.
+        """The estimated outage of a real restore with etcd's own tool, on masters as fast as this machine.
 
-        The data is restored before the outage, and the members start one after the other.
+        With this strategy, called manual, the data is restored before the outage. The members then start one by one.
         """
         return RESTART_S + max(1, len(self.snapshot.members)) * self.start_s
 
     @property
     def aided_outage_s(self) -> float:
-        """The estimated outage with the aided strategy, in which an agent restores all masters at once.
+        """The estimated outage of a real restore in which Kublr's agent restores all masters at once.
 
-        During the outage, the old data is copied, the snapshot is handed to the agent, and the agent restores it. Each
-        of these takes about as long as a restore.
+        With this strategy, called aided, three things happen during the outage: the old data is copied, the snapshot is
+        handed to the agent, and the agent restores it. Each of these takes about as long as the rehearsed restore.
         """
         return RESTART_S + 3 * self.restore_s + self.start_s
 
@@ -76,7 +76,8 @@ _TIMINGS_LINE = re.compile(
 
 def read_rehearsal(snapshot: SnapshotFacts, host: str, output: str) -> Rehearsal:
     """Parse the output of ``rehearse/serve.sh`` on a host. Raises ResponseError."""
-    lines = ["", *output.strip().split("\n")]  # the padding ensures two lines; any before them are warnings
+    # Only the last two lines count; earlier lines are warnings. The empty string ensures that there are two.
+    lines = ["", *output.strip().split("\n")]
     timings_line, response = lines[-2:]
     match = _TIMINGS_LINE.fullmatch(timings_line)
     if not match:

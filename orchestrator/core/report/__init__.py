@@ -1,1 +1,1 @@
-"""Text, JSON documents and pages that present plans, runs and backups to the operator."""
+"""Text, JSON documents and pages that present plans, runs (executions of plans) and backups to the operator."""

@@ -1,4 +1,4 @@
-"""The lines that report the check of the API servers after a run."""
+"""Format the result of checking the API servers after a restore or a rollback."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.text import join_names, pluralize, truncate_list
 
 Lines = tuple[tuple[str, str], ...]
+"""Labelled lines: (label, value) pairs in display order."""
 
 
 def api_check_lines(check: ApiCheckResult) -> Lines:
-    """Return labelled lines with the verdict, each failure with its remedy, and what was not checked and why."""
+    """Return labelled lines: the verdict, each failure with its remedy, and each skipped check with the reason."""
     lines = [("API servers", _verdict(check))]
     lines += [
         ("API fault", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])

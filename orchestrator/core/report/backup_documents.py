@@ -16,9 +16,9 @@ class SnapshotComparison(Frozen):
     """The result of comparing the snapshots of all masters.
 
     Attributes:
-        revision: The revision at which they were compared, or null if their contents could not be compared.
+        revision: The revision at which the snapshots were compared, or null if their contents could not be compared.
         equal: The largest group of masters whose snapshots agree.
-        differing: How each other master's snapshot differs.
+        differing: For each master outside that group, how its snapshot differs.
         missing: The masters that provided no snapshot.
     """
 
@@ -29,9 +29,12 @@ class SnapshotComparison(Frozen):
 
 
 class _TakenDocument(Document):
-    """The fields that backups and salvaged snapshots share.
+    """The fields that are common to a backup and a snapshot that was salvaged from a data directory.
 
-    ``facts`` is the backup metadata. ``failed`` maps each master that could not provide a snapshot to the reason.
+    Attributes:
+        path: Where the snapshot was stored.
+        facts: The content of the snapshot's metadata file.
+        failed: The masters that could not provide a snapshot, each with the reason.
     """
 
     path: str
@@ -45,7 +48,7 @@ class BackupDocument(_TakenDocument):
     Attributes:
         removed: The older backups that the retention policy deleted.
         compared: The comparison of all masters' snapshots, or null without `--all-masters`.
-        secrets: The archive of the masters' files, or null without `--with-secrets`.
+        secrets: The archive of the masters' configuration, certificates and keys, or null without `--with-secrets`.
     """
 
     kind: Literal["backup"] = "backup"
@@ -55,7 +58,10 @@ class BackupDocument(_TakenDocument):
 
 
 class WalPosition(Frozen):
-    """The last entry in a master's WAL, and when the WAL was last written, in seconds since 1970."""
+    """The Raft term and index of the last entry in a master's WAL.
+
+    ``written_s`` is the time of the last write, in seconds since 1970.
+    """
 
     host: str
     term: int
@@ -68,8 +74,8 @@ class SalvageDocument(_TakenDocument):
 
     Attributes:
         may_be_missing: A description of the writes that the snapshot may lack. It is set if no WAL was usable.
-        candidates: The masters that have data, best first.
-        silent: The unreachable masters, each with the reason. They may have newer writes.
+        candidates: The masters that have data, starting with the one whose WAL is the most up to date.
+        silent: The unreachable masters, each with the reason. These masters may have newer writes.
     """
 
     kind: Literal["salvage"] = "salvage"
@@ -79,7 +85,15 @@ class SalvageDocument(_TakenDocument):
 
 
 class ListedBackup(Frozen):
-    """One entry in a list of backups. Values that were not recorded are null."""
+    """One entry in a list of backups. Values that were not recorded are null.
+
+    Attributes:
+        name: The backup's name, which is ``file`` without its suffixes.
+        file: The name of the backup's file.
+        keys: The number of live keys in the snapshot.
+        good: Whether the backup has metadata and its file has the recorded size.
+        checked: What was checked when the backup was taken, or why the backup cannot be trusted.
+    """
 
     name: str
     file: str
@@ -94,7 +108,7 @@ class ListedBackup(Frozen):
 
 
 class BackupListDocument(Document):
-    """The backups in one location, newest first."""
+    """The backups in one location, newest first. ``place`` is the path or URL of that location."""
 
     kind: Literal["backup-list"] = "backup-list"
     place: str
@@ -102,17 +116,20 @@ class BackupListDocument(Document):
 
 
 class ScheduleDocument(Document):
-    """The changes that `backup schedule` would make, as diff lines. There are none if the schedule is up to date."""
+    """The changes that `backup schedule` would make to the masters' files, as diff lines.
+
+    ``changes`` is empty if the schedule is up to date.
+    """
 
     kind: Literal["schedule"] = "schedule"
     changes: tuple[str, ...]
 
 
 class PutBackDocument(Document):
-    """The changes that `put-back` would make.
+    """The changes that `put-back` would make. That command writes archived files back to the masters.
 
     Attributes:
-        masters: The state of every archived path, by master.
+        masters: For each master, whether each archived path is missing, different or the same there.
         without: The masters that are not in the archive.
     """
 

@@ -1,4 +1,4 @@
-"""Text output about backups: the summary of a new backup, and the table of stored ones."""
+"""Text output about backups: the summary of a new backup, and the table of stored backups."""
 
 from __future__ import annotations
 
@@ -17,7 +17,11 @@ def backup_lines(
     failed: Mapping[str, str],
     compared: ConsistencyResult | None = None,
 ) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was saved, from which master, and which old backups were removed."""
+    """Return labelled lines that say what was saved, from which master, and which old backups were removed.
+
+    ``failed`` maps each master that could not provide a snapshot to the reason. ``compared`` is the result of comparing
+    the snapshots of all masters, if that was requested.
+    """
     snapshot = metadata.snapshot
     destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
     size = format_size(snapshot.size_bytes)
@@ -39,7 +43,7 @@ def backup_lines(
 
 
 def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say where the secrets archive is stored and which masters' files it contains."""
+    """Return labelled lines about the archive of the masters' secrets: its location, and the masters in it."""
     files = pluralize(sum(archive.files.values()), "file")
     lines = [("secrets", f"{archive.path} ({format_size(archive.size_bytes)}), {files} of {', '.join(archive.files)}")]
     return (*lines, *(("no secrets of", f"{host}: {reason}") for host, reason in archive.failed.items()))

@@ -1,4 +1,7 @@
-"""Lines and table rows that describe the data that a restore loses. `adapters/screen` draws them."""
+"""Lines and table rows that describe the cost of a restore: the changes since the snapshot, which are lost.
+
+`adapters/screen` draws these lines and rows.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +21,7 @@ from orchestrator.core.report.losses import durable_resources, summarize_losses
 from orchestrator.core.text import format_duration, pluralize, printable
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
+"""The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
 _CHANGE_EFFECTS = {
     ChangeKind.CREATED: "created since, and will be deleted",
     ChangeKind.CHANGED: "changed since, and will be reverted",
@@ -43,7 +47,7 @@ _NOTABLE_CHANGES = (
 
 
 def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines about what was compared, the time that is lost, and the affected disks and hosts."""
+    """Return labelled lines that say what was compared, how much time is lost, and which disks and hosts change."""
     if cost.compared_with:
         compared = f"{pluralize(cost.live_keys, 'live key')} of {cost.compared_with} at revision {cost.live_revision}"
     else:
@@ -79,7 +83,10 @@ def change_heading(cost: Cost, change: ChangeKind) -> str:
 
 
 def change_rows(cost: Cost, change: ChangeKind) -> Iterator[tuple[str, str, str]]:
-    """Yield the count, the resource and the first few object names for each durable resource with this change."""
+    """Yield a row for each resource with this kind of change: the object count, the resource and the first few names.
+
+    Events and leases are left out, because Kubernetes recreates them.
+    """
     for row in durable_resources(cost):
         changes = row.changes(change)
         if changes.total:
@@ -87,7 +94,7 @@ def change_rows(cost: Cost, change: ChangeKind) -> Iterator[tuple[str, str, str]
 
 
 def object_change_lines(rows: Sequence[ResourceCost], change: ChangeKind) -> Iterator[str]:
-    """Yield a line such as `+ configmaps shop/cart` for each object with this change."""
+    """Yield a line such as `+ configmaps shop/cart` for each Kubernetes object with this kind of change."""
     for row in rows:
         for name in row.changes(change).names:
             yield f"{CHANGE_MARKS[change]} {printable(row.resource)} {printable(name)}"

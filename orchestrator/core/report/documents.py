@@ -1,4 +1,8 @@
-"""The JSON documents about clusters and runs. The `schema` command derives their JSON Schemas from these types."""
+"""The JSON documents about clusters and runs. The `schema` command derives their JSON Schemas from these types.
+
+A run is the execution of one plan, and a field named ``run`` holds its id. An attempt is one process that works on a
+run; a resumed run has several attempts.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,14 @@ from orchestrator.frozen import Frozen, HashNumber
 StillDown = Annotated[
     dict[str, tuple[Component, ...]], Field(description="The components that a run has left stopped, by host.")
 ]
+"""The type of the field ``down``, which several documents share."""
 
 
 class ExpectedState(Frozen):
     """The values that every restored member must report.
 
-    The revision and the HashKV are computed from the snapshot file, and the ids from the cluster token.
+    The revision and the HashKV are computed from the snapshot file. The ids are computed from the peer URLs and the
+    cluster token. ``member_ids`` is keyed by member name.
     """
 
     revision: int
@@ -36,12 +42,19 @@ class ExpectedState(Frozen):
 
 
 class PlanDocument(Document):
-    """A plan together with a summary of it.
+    """A plan and its summary.
 
     Attributes:
         sha256: The hash that identifies the plan.
-        cost: The plan's data loss, broken down by resource and namespace instead of by resource alone. Its ``names``
-            lists contain the first few object names, or all of them with `--diff`.
+        run: The id of the run that executes the plan.
+        members: The number of etcd members that the plan restores.
+        point_of_no_return: The first phase in which the run cannot be aborted, or null if there is no such phase.
+        old_data: The path at which each master will keep its old etcd data, by host.
+        lost: Sentences that describe what the run will lose.
+        cost: The changes since the snapshot, which the restore reverts. There is a row for each resource and namespace,
+            whereas ``plan.cost`` has one row per resource. The ``names`` lists contain the first few object names, or
+            all names with `--diff`.
+        expected: The values that the restored members must report, or null if the plan restores no snapshot.
         plan: The whole plan, as `-o` saves it.
     """
 
@@ -60,17 +73,27 @@ class PlanDocument(Document):
 
 
 class ResultDocument(Document):
-    """The result of a run.
+    """The result of a run. A run has several attempts if it was resumed.
 
     Attributes:
         outage_s: The length of the outage, or null if it is unknown when the services stopped.
         etcd_outage_s: The part of the outage during which etcd was down, or null if an earlier attempt stopped etcd.
-        proof: The values that proved the members. It is empty if an earlier attempt proved them.
+        paused_s: The time spent waiting for the persistent volumes to be restored. It does not count as outage.
+        dwell_s: The time spent in fixed waits, which confirm that stopped services stay down.
+        total_s: The duration of the whole command.
+        members: The name of each master's etcd member, by host.
+        left_out: The masters that the operator excluded from the run.
+        expected: The values that the restored members had to report, or null if no snapshot was restored.
+        proof: The cluster id, revisions and hashes which showed that the members have the right data. It is empty if an
+            earlier attempt made this check.
         evidence: What the restored cluster contains, or null if the run is not a restore.
         api: The result of checking the API servers, or null if the run checks none. If it lists no ``failures``, every
             check that could be made has passed.
         old_pods: The pods that still watch with revisions from before the restore, by host. They are listed only if
             the run does not bump the revision.
+        failed_workers: The workers that could not be restarted.
+        old_data: The path at which each master keeps its old etcd data, by host.
+        hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
     """
 
@@ -98,7 +121,13 @@ class ResultDocument(Document):
 
 
 class CheckDocument(Document):
-    """The findings of a check. ``ok`` is true if no finding blocks, and ``hosts`` lists the hosts that were checked."""
+    """The findings of the `check` command.
+
+    Attributes:
+        ok: Whether the findings are free of blockers.
+        hosts: The hosts that were checked.
+        diagnosis: A sentence that describes the state of the cluster.
+    """
 
     kind: Literal["check"] = "check"
     ok: bool
@@ -116,7 +145,16 @@ class SuggestedCommand(Frozen):
 
 
 class PhaseStatus(Frozen):
-    """The hosts of a phase, grouped by state. ``reasons`` explains each host whose work has started but is not done."""
+    """The progress of one phase of a run, with the hosts grouped by state.
+
+    Attributes:
+        state: The state of the phase as a whole.
+        done: The hosts that have completed the phase.
+        running: The hosts on which a step of the phase is running.
+        in_doubt: The hosts on which a step failed or died, so that its effect is unknown.
+        left: The hosts that still have to run steps of the phase.
+        reasons: An explanation for each host that has started the phase but not completed it.
+    """
 
     phase: PhaseName
     state: ProgressState
@@ -137,7 +175,8 @@ class StatusDocument(Document):
         ways: The commands that the operator can run next, each with an explanation.
         undone_by: The run that has undone this one, if any.
         silent: The unreachable hosts.
-        holders: The claim on each host that has one. A claim's ``silent_s`` is null if its holder has exited.
+        holders: The claims, by host. A claim reserves a host for one run. Its ``silent_s`` is the time since the last
+            heartbeat of the process that holds the claim, or null if that process has exited.
         history: The events in this laptop's journal.
     """
 
@@ -157,7 +196,16 @@ class StatusDocument(Document):
 
 
 class RunEntry(Frozen):
-    """One entry in a list of runs. ``can`` lists the commands that can still undo the run or delete its old data."""
+    """One entry in a list of runs.
+
+    Attributes:
+        undoes: The run that this run undoes, finishes or takes over, if any.
+        outcome: How the run ended, in a few words.
+        stopped_in: The phase that the run did not complete. It is empty if the run is complete.
+        undone_by: The run that has undone this one, if any.
+        finished_by: The run that has deleted the old etcd data that this run kept, if any.
+        can: The commands that still apply: `rollback` undoes the run, and `finish` deletes the old data.
+    """
 
     run: str
     kind: PlanKind
@@ -186,11 +234,12 @@ class InitDocument(Document):
     """A summary of the inventory that `init` has written.
 
     Attributes:
-        etcd: What starts etcd, if ``distribution`` does not imply it.
-        hosts: The address of each host, by group.
+        etcd: A description of what starts etcd, if ``distribution`` does not imply it.
+        hosts: The address of each host, by group and host name.
         silent: The unreachable hosts, each with the reason.
-        unknown: Sentences that describe what etcd did not report.
-        left_out: What the converted file contains that the inventory does not.
+        unknown: Sentences that describe what `init` could not read from etcd.
+        left_out: If `init` imported a file, such as an Ansible inventory, notes on the parts that it omitted.
+        distribution_guessed: Whether ``distribution`` is only a guess.
         volumes: The policy that was chosen for persistent volumes.
     """
 
@@ -211,7 +260,8 @@ class ErrorDocument(Document):
     """A failure and its exit code.
 
     Attributes:
-        details: A file with more information. It may be empty.
+        error: The error message.
+        details: The path of a file with more information. It may be empty.
         next: The command to run next. It may be empty.
     """
 

@@ -1,4 +1,4 @@
-"""Text and JSON that list the components that a run has left stopped."""
+"""Text and JSON that list the control plane components that are still stopped after a run."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from orchestrator.core.runs.down import Component
 from orchestrator.core.text import join_names
 
 DOWN_LABEL = "still down"
+"""The label for each line that ``down_lines`` returns."""
 _COMPONENT_NAMES: Mapping[str, str] = {
     Component.ETCD: "etcd",
     Component.API_SERVER: "API server",
@@ -17,13 +18,13 @@ _COMPONENT_NAMES: Mapping[str, str] = {
 
 
 def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
-    """Return one line for each group of hosts on which the same components are down."""
+    """Return one line for each group of hosts with the same stopped components. ``down`` lists them by host."""
     groups = group_hosts_by_message((host, _describe_components(components)) for host, components in down.items())
     return tuple(f"{join_names(hosts)}: {description}" for description, hosts in groups.items())
 
 
 def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
-    """Return the value of the key `down` in JSON documents."""
+    """Convert the stopped components of each host to the value of the key `down` in JSON documents."""
     return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
 
 

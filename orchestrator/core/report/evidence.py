@@ -1,4 +1,4 @@
-"""Lines and table rows that show what a restored cluster contains. `adapters/screen` draws them."""
+"""Lines and table rows that show what a restored cluster contains. `adapters/screen` draws the tables."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from orchestrator.core.text import pluralize, printable
 from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
 Row = tuple[str, ...]
+"""The cells of one table row."""
 MAX_RESOURCE_ROWS = 20
+"""The most resources that get a row of their own in the table of object counts."""
 _UNKNOWN = "-"
 _STALE_HEADINGS = {
     StaleKind.NODE: "nodes that have not renewed their lease since the restore; delete one that is gone for good with:",
@@ -52,7 +54,7 @@ def evidence_lines(evidence: Evidence) -> tuple[tuple[str, str], ...]:
 
 
 def resource_rows(evidence: Evidence) -> Iterator[Row]:
-    """Yield a table of object counts before the restore, in the snapshot and now.
+    """Yield a table of the object counts before the restore, in the snapshot and after the restore.
 
     Each resource whose counts differ gets a row, largest difference first. All other resources share the last row.
     """
@@ -75,9 +77,10 @@ def _difference(row: ResourceEvidence) -> int:
 
 
 def stale_lines(evidence: Evidence, kind: StaleKind) -> Iterator[str]:
-    """Yield a heading for the stale objects of one kind, then the command that removes each, and where to run it.
+    """Yield a heading, and then a command that removes each stale node or each stale API server.
 
-    The commands are only shown to the operator; nothing is removed.
+    A node or an API server is stale if it has not renewed its lease since the restore. The commands are only shown to
+    the operator; nothing is removed.
     """
     stale_objects = [stale for stale in evidence.stale if stale.kind is kind]
     if stale_objects:

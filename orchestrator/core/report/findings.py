@@ -26,7 +26,7 @@ def group_findings(
     """Merge findings that differ only in their host, and yield (host names, finding) pairs.
 
     If a check has many different warnings, only the first few are yielded, followed by a summary that ends with
-    ``overflow_hint``. Blockers are never omitted, because each one must be fixed.
+    ``overflow_hint``. Findings that block the command are never omitted, because each one must be fixed.
     """
     identical: dict[Finding, list[Finding]] = {}
     for finding in findings:
@@ -64,5 +64,5 @@ def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> s
     problems = [finding for finding in findings if finding.severity is not Severity.INFO]
     affected = {host for finding in problems for host in (finding.host, *finding.hosts)}
     if not hosts or any(not (finding.host or finding.hosts) for finding in problems):
-        return f"{totals}."  # a problem of the whole cluster leaves no host fine
+        return f"{totals}."  # if the whole cluster has a problem, no host counts as fine
     return f"{totals}; {sum(1 for host in hosts if host not in affected)} of {pluralize(len(hosts), 'host')} are fine."

@@ -1,4 +1,4 @@
-"""The results of running a command on many clusters, as a table, as a JSON document, and as JUnit XML for CI."""
+"""Format the results of a `fleet` command, which works on many clusters: as a table, as JSON and as JUnit XML."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from orchestrator.errors import HaltedError, RefusedError, UnprovenError
 from orchestrator.frozen import Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
+"""The commands that `fleet` can run on each cluster."""
 _BAD_EXIT_CODES = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
 
 
 class ClusterVerdict(StrEnum):
     """The verdict on one cluster.
 
-    `bad` means that something is wrong with the cluster or its backup. `failed` means that the command could not find
-    out.
+    `bad` means that something is wrong with the cluster or its backup. `failed` means that the command itself failed,
+    so the state of the cluster is unknown.
     """
 
     GOOD = "good"
@@ -35,8 +36,10 @@ class ClusterResult(Frozen):
     """The result for one cluster.
 
     Attributes:
+        inventory: The cluster's inventory file.
         what: A description of the result.
         age_s: The age of the cluster's backup, or null if there is none.
+        took_s: How long the command took for this cluster.
         exit_code: The exit code that the command would have had for this cluster alone.
         next: The command to run next. It may be empty.
     """
@@ -88,7 +91,8 @@ def fleet_footer(results: Sequence[ClusterResult]) -> str:
     """Return the closing line, such as `60 clusters: 58 good, 1 bad, 1 failed`."""
     counts = Counter(result.verdict for result in results)
     verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in ClusterVerdict if counts[verdict])
-    return pluralize(len(results), "cluster") + (f": {verdicts}" if verdicts else "")  # a shard may have no cluster
+    # A shard (the part of a fleet that one job handles) may have no clusters.
+    return pluralize(len(results), "cluster") + (f": {verdicts}" if verdicts else "")
 
 
 def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:

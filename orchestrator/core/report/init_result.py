@@ -1,4 +1,4 @@
-"""The result of `init`, as text and as JSON."""
+"""The result of the `init` command, which writes an inventory, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from orchestrator.core.text import join_names
 def init_lines(
     path: str, draft: Draft, unreachable: Mapping[str, str], unknown: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield labelled lines about the new inventory: its path, cluster and hosts, and what may need correcting."""
+    """Yield labelled lines about the new inventory: its path, cluster and hosts, and what may need correcting.
+
+    ``unreachable`` maps each unreachable host to the reason. ``unknown`` describes what could not be read from etcd.
+    """
     yield "wrote", path
     distribution = "" if draft.guess else f" ({draft.distribution})"
     yield "cluster", f"{draft.cluster}{distribution}; you type this name to confirm a restore"

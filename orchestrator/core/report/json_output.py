@@ -1,4 +1,7 @@
-"""Build the documents that commands print with `--json`. Their types are in `documents` and `backup_documents`."""
+"""Build the documents that commands print with `--json`.
+
+The modules `documents` and `backup_documents` define the types and describe their fields.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +80,11 @@ def result_json(
     served: ApiCheckResult | None = None,
     report_path: str = "",
 ) -> ResultDocument:
-    """Build the document for the result of a run. ``report_path`` is the path of the run's HTML report."""
+    """Build the document for the result of a run (the execution of a plan).
+
+    ``total_s`` is the duration of the whole command. ``evidence`` describes what the restored cluster contains, and
+    ``served`` is the result of checking its API servers. ``report_path`` is the path of the run's HTML report.
+    """
     return ResultDocument(
         cluster=plan.inventory.cluster,
         run=plan.run,
@@ -119,7 +126,11 @@ def status_json(
     undone_by: str = "",
     unreachable: Sequence[str] = (),
 ) -> StatusDocument:
-    """Build the document for the status of a run. ``history`` is this laptop's journal."""
+    """Build the document for the status of a run.
+
+    ``records`` are the steps that each host has recorded. ``claims`` says, by host, which run has reserved that host.
+    ``history`` holds the events in this laptop's journal, and ``undone_by`` is the run that has undone this one.
+    """
     return StatusDocument(
         cluster=plan.inventory.cluster,
         run=plan.run,
@@ -158,7 +169,7 @@ def salvage_json(
     failed: Mapping[str, str],
     unreachable: Mapping[str, str],
 ) -> SalvageDocument:
-    """Build the document for a salvaged snapshot."""
+    """Build the document for a snapshot that was salvaged from a master's data directory."""
     positions = tuple(
         WalPosition(
             host=candidate.host, term=candidate.end.term, index=candidate.end.index, written_s=candidate.written_s
@@ -229,7 +240,10 @@ def schedule_json(changes: Sequence[str]) -> ScheduleDocument:
 
 
 def put_back_json(states: Mapping[str, Mapping[str, FileState]], not_archived: Sequence[str]) -> PutBackDocument:
-    """Build the document for the changes that `put-back` would make."""
+    """Build the document for the changes that `put-back` would make.
+
+    ``states`` says for each master whether each archived path is missing, different or the same there.
+    """
     masters = {host: dict(host_states) for host, host_states in states.items()}
     return PutBackDocument(masters=masters, without=tuple(not_archived))
 

@@ -1,4 +1,7 @@
-"""A short summary of what a restore loses: three object counts, followed by the worst losses."""
+"""A short summary of what a restore loses: three object counts, followed by the worst losses.
+
+The input is the restore's cost, which lists the Kubernetes objects that have changed since the snapshot.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ MAX_WORST_LOSSES = 5
 _NAMESPACES = "namespaces"
 """Deleted namespaces are listed first, because an operator who deleted one by mistake looks for its name."""
 _IRREPLACEABLE = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
-"""Resources that cannot be recreated by applying a file, worst loss first. Custom resources rank right after them."""
+"""Resources that applying a file cannot recreate, worst loss first. Custom resources rank right after these."""
 _EPHEMERAL = frozenset(("events", "leases", "masterleases"))
 """Resources that Kubernetes itself rewrites every few seconds."""
 _CHANGE_LABELS = {
@@ -25,7 +28,7 @@ _CHANGE_LABELS = {
     ChangeKind.DELETED: "will come back",
 }
 MAX_RETURNING = 2
-"""The most resources that the summary lists as coming back."""
+"""The most resources whose deleted objects the summary lists. The restore brings these objects back."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +36,9 @@ class LossSummary:
     """A summary of the changes since the snapshot, which a restore undoes.
 
     Attributes:
-        created: The number of objects created since the snapshot, without ephemeral ones.
-        changed: The number of objects changed since then, without ephemeral ones.
-        deleted: The number of objects deleted since then, without ephemeral ones.
+        created: The number of objects created since the snapshot, without events and leases.
+        changed: The number of objects changed since the snapshot, without events and leases.
+        deleted: The number of objects deleted since the snapshot, without events and leases.
         ephemeral: The number of changes to events and leases, which Kubernetes recreates anyway.
         worst: Descriptions of the worst losses.
         returning: Descriptions of the deleted objects that the restore brings back.
@@ -79,7 +82,7 @@ def summarize_losses(cost: Cost) -> LossSummary:
 
 
 def _worst_first(loss: tuple[ResourceCost, ChangeKind]) -> tuple[int, bool, int, str]:
-    """Return a sort key: the resource's rank, then created before changed objects, then the larger count."""
+    """Return a key that sorts by the resource's rank, then puts created before changed, then larger counts first."""
     row, change = loss
     return _rank(row.resource), change is ChangeKind.CHANGED, -row.changes(change).total, row.resource
 
@@ -111,7 +114,7 @@ def format_loss_counts(cost: Cost) -> str:
 
 
 def describe_losses(plan: Plan) -> tuple[str, ...]:
-    """Describe everything that a plan loses. The plan's display and the run's report both show these lines."""
+    """Return lines that describe everything that is lost if the plan runs. The plan and the report both show them."""
     if plan.cost is None:
         return plan.lost
     summary = summarize_losses(plan.cost)

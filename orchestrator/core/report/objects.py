@@ -52,7 +52,12 @@ class ObjectsDocument(Document):
 
 
 class ChangedObject(Frozen):
-    """An object whose content differs between two snapshots. If it cannot be read, ``fault`` gives the reason."""
+    """An object whose content differs between two snapshots.
+
+    Attributes:
+        fields: The fields that differ, each with its old and its new value.
+        fault: Why the object cannot be read, if that is the case.
+    """
 
     resource: str
     namespace: str
@@ -89,9 +94,9 @@ def object_rows(objects: Iterable[StoredObject]) -> Iterator[tuple[str, ...]]:
 
 
 def unknown_field_comments(fields: Iterable[UnknownField]) -> str:
-    """Format the fields of a newer Kubernetes version as YAML comments.
+    """Format fields that this program does not know, because they come from a newer Kubernetes, as YAML comments.
 
-    Their names are unknown, so no API server would accept them. The comments preserve their values for the reader.
+    The fields' names are unknown, so no API server would accept them. The comments preserve the values for the reader.
     """
     return "".join(f"# unknown field {field.path}: {json.dumps(field.values)}\n" for field in fields)
 

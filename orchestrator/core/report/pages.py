@@ -1,5 +1,8 @@
 """Render the reports of runs and rehearsals: as HTML for a browser, and as Markdown for a ticket.
 
+A run is the execution of a plan, and an attempt is one process that works on a run. A rehearsal is a trial restore
+into a temporary etcd.
+
 The HTML page is a single file without scripts, fonts or links. Jinja escapes all text that came from the hosts.
 """
 
@@ -19,10 +22,11 @@ from orchestrator.core.text import format_duration, format_utc
 
 HTML_TEMPLATE, MARKDOWN_TEMPLATE = "report/report.html", "report/report.md"
 MAX_TIMELINE_HOSTS = 60
-"""The most hosts that the timeline shows. Nobody reads a page with 200 workers, and it takes 300 kB."""
+"""The most hosts that the timeline shows. A page with 200 workers would be unreadable and take 300 kB."""
 MAX_IDLE_S = 60.0
-"""Longer idle periods are drawn with this length, because a run may be resumed a day later."""
+"""The longest idle period that is drawn to scale. Longer ones are shortened, because a run may resume a day later."""
 TIMELINE_WIDTH = 1000.0
+"""The width of the whole timeline, in the units of its drawing."""
 _PHASE_CLASSES = {
     **dict.fromkeys(("claim", "safeguard", "stage", "resolve"), "prepare"),
     **dict.fromkeys(("stop", "down"), "stop"),
@@ -52,7 +56,10 @@ class TimelineBar:
 
 @dataclass(frozen=True, slots=True)
 class TimeScale:
-    """A time axis on which long idle periods are shortened. ``points`` are pairs of a timestamp and its offset."""
+    """A time axis on which long idle periods are shortened.
+
+    ``points`` pairs each timestamp with its distance from the start of the shortened axis, in seconds.
+    """
 
     points: tuple[tuple[float, float], ...]
 
@@ -77,9 +84,9 @@ def build_scale(moments: Iterable[float]) -> TimeScale:
 
 
 def build_timeline(report: RunReport) -> tuple[TimeScale, dict[str, tuple[TimelineBar, ...]]]:
-    """Return the time axis and each host's bars, in the order of the hosts.
+    """Return the time axis, and a bar for each step of each host, in the order of the hosts.
 
-    If it is unknown when a step ended, its bar extends to the end of its attempt.
+    If it is unknown when a step ended, its bar extends to the end of the attempt that ran the step.
     """
     attempt_ends = {attempt.attempt: attempt.ended_s for attempt in report.attempts}
     moments = [step.began_s for step in report.steps] + [step.ended_s for step in report.steps if step.ended_s]

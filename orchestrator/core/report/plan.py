@@ -1,6 +1,7 @@
-"""Lines and phrases that describe a plan to the operator. `adapters/screen` draws them.
+"""Lines and phrases that describe a plan to the operator. `adapters/screen` draws the lines.
 
-Everything shown is derived from the plan itself, so the description matches what will run.
+Everything shown is derived from the plan itself, so the description matches what will run. A run is the execution of
+the plan. The old data is the etcd data from before the run, which each master renames and keeps.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def _describe_workers(plan: Plan) -> str:
 
 
 def summary_lines(plan: Plan) -> Lines:
-    """Return the lines that say how long the run takes, what is lost, and until when it can be aborted."""
+    """Return the lines that say how long the run takes, what is lost, and up to which phase it can be aborted."""
     lines = [("time", _describe_time(plan)), *lost_lines(plan)]
     if plan.snapshot and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
@@ -106,7 +107,7 @@ def lost_lines(plan: Plan) -> Lines:
 
 
 def identity_lines(plan: Plan) -> Lines:
-    """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be proven."""
+    """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be verified."""
     lines = [
         ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
         ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by {plan.made_by}"),
@@ -144,8 +145,8 @@ def _proof_lines(plan: Plan) -> Lines:
 def _id_lines(plan: Plan) -> Lines:
     """Return the line with the expected cluster and member ids.
 
-    The ids are certain only if the plan chooses the cluster token. The vendor does not document which token an aided
-    restore uses.
+    The ids are certain only if the plan chooses the cluster token. In an aided restore, Kublr's agent restores the
+    data, and Kublr does not document which token the agent uses.
     """
     if not plan.facts:
         return ()
@@ -178,10 +179,10 @@ def describe_hosts(plan: Plan, hosts: Sequence[str]) -> str:
 
 
 def old_data_paths(plan: Plan) -> dict[str, str]:
-    """Return the path at which each master keeps its old data.
+    """Return the path at which each master keeps its old data, by host.
 
-    The paths are taken from the scripts of the `keep` phase. A member that joins may have no old data. For a rollback,
-    the old data is the data that the rollback replaces.
+    The paths are taken from the scripts of the `keep` phase. A master that rejoins the cluster may have no old data.
+    For a rollback, the old data is the data that the rollback replaces.
     """
     if plan.kind == "rollback":
         swaps = (step for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_SWAP)
@@ -254,7 +255,7 @@ def reboots_workers(plan: Plan) -> bool:
 
 
 def reboot_lines(plan: Plan) -> Lines:
-    """Warn if the run reboots workers, and suggest a gentler policy if a revision bump makes reboots unnecessary."""
+    """Return lines that warn if the run reboots workers. With a revision bump, they also suggest a gentler policy."""
     phase = plan.phase(PhaseName.WORKERS)
     if phase is None or not reboots_workers(plan):
         return ()

@@ -1,6 +1,6 @@
-"""The plan and the result of recovering objects from a snapshot, as text and as JSON.
+"""The plan and the result of a recovery, which copies objects from a snapshot into a running cluster.
 
-The output names objects and fields, but never contains their values.
+The output, text or JSON, names objects and fields, but never contains their values.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ class RecoveredObject(Frozen):
     Attributes:
         fate: The action that is taken for the object.
         why: The reason for that action, or a remark on its result.
-        refused: Why the API server would reject the object.
-        failed: Why the API server did reject it.
-        unknown_fields: The fields that are dropped when the object is written.
-        changed_fields: The fields that are written with another value than in the snapshot.
+        refused: Why the API server rejected the object in a dry run.
+        failed: Why the API server rejected the real write.
+        unknown_fields: The fields that are dropped when the object is written, because this program does not know them.
+        changed_fields: The fields whose written value differs from the value in the snapshot.
     """
 
     resource: str
@@ -41,7 +41,10 @@ class RecoveredObject(Frozen):
 
 
 class MissingObject(Frozen):
-    """A cluster-wide object that a selected object needs, and that is in the snapshot but not in the cluster."""
+    """A cluster-wide object that is in the snapshot but not in the cluster.
+
+    ``needed_by`` names an object that is selected for recovery and depends on the missing object.
+    """
 
     resource: str
     name: str
@@ -52,8 +55,10 @@ class RecoveryDocument(Document):
     """The plan or the result of recovering objects.
 
     Attributes:
+        snapshot: The snapshot from which the objects are read.
+        cluster: The cluster into which the objects are written.
         written: The number of objects that were written, or null for a plan.
-        cluster_check: A warning, unless the snapshot is known to come from this cluster.
+        cluster_check: A warning if the snapshot may come from another cluster. Otherwise it is empty.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -115,7 +120,7 @@ def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str,
 
 
 def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield a description of anything else that the operator may want to recover, with the arguments to do so."""
+    """Yield suggestions for what else to recover, each as a description and the command-line arguments for it."""
     if recovery.missing_dependencies:
         yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
     for resource in recovery.unselected_resources:
@@ -132,7 +137,7 @@ def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterat
 
 
 def _item_lines(items: Sequence[RecoveryItem]) -> Iterator[str]:
-    """Yield a line of names for each resource, and a separate line for each object that has a reason."""
+    """Yield a line of object names for each resource. An object whose action has a reason gets its own line."""
     for resource, group in groupby(items, key=lambda item: kubectl_resource(item.key)):
         resource_items = tuple(group)
         if names := [item.key.full_name for item in resource_items if not item.reason]:

@@ -1,4 +1,4 @@
-"""The result of a rehearsal, as text and as JSON."""
+"""The result of a rehearsal (a trial restore into a temporary etcd), as text and as JSON."""
 
 from __future__ import annotations
 
@@ -23,10 +23,16 @@ class RehearsalDocument(Document):
     """The verdict and the measurements of a rehearsal.
 
     Attributes:
+        path: The location of the snapshot.
         host: The host on which the rehearsal ran. It is empty for the laptop.
+        is_good: Whether etcd serves the snapshot, and the API server, if one was started, can read all of it.
+        revision: The revision that the restored etcd reported.
+        hash_kv: The HashKV that the restored etcd reported.
         expected: The revision and the HashKV that were computed from the snapshot file.
-        manual_outage_s: The estimated outage of a real restore with the manual strategy.
-        aided_outage_s: The estimated outage of a real restore with the aided strategy.
+        restore_s: How long the restore took.
+        start_s: How long etcd then took to respond.
+        manual_outage_s: The estimated outage of a real restore with etcd's own tool (the manual strategy).
+        aided_outage_s: The estimated outage of a real restore by Kublr's agent (the aided strategy).
         api: The result of the API server check, or null if no API server was started.
     """
 

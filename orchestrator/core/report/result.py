@@ -1,4 +1,8 @@
-"""The summary that is printed at the end of a run. `adapters/screen` draws it."""
+"""The summary that is printed at the end of a run (the execution of a plan). `adapters/screen` draws it.
+
+An attempt is one process that works on a run. The proof consists of the hashes that show that every etcd member has the
+right data.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,8 @@ def result_lines(
 ) -> Lines:
     """Return the labelled lines that summarize a run: at most nine, plus the lines about API servers.
 
-    ``total_s`` is the duration of the whole command. ``identity`` is the key file that decrypts backups; the suggested
-    next command may need it.
+    ``total_s`` is the duration of the whole command, and ``served`` is the result of checking the API servers. The
+    suggested next command may need two paths: ``inventory``, and ``identity``, the key file that decrypts backups.
     """
     lines = [("result", _verdict(plan, result))]
     if plan.snapshot:
@@ -63,9 +67,9 @@ def result_lines(
 
 
 def _same_id_warning(plan: Plan, result: RunResult) -> str:
-    """Return a warning if the new cluster has the same id as the old one.
+    """Return a warning not to start a member on the old data if the new cluster has the same id as the old one.
 
-    This happens if the vendor's aided restore reuses the old cluster token.
+    The ids are equal if Kublr's agent did the restore and reused the old cluster token.
     """
     old_ids = {master.cluster_id for master in plan.facts if master.cluster_id}
     old_ids |= set() if plan.token else {plan.predicted_ids.cluster}
@@ -87,9 +91,10 @@ def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult) -> Line
 
 
 def _describe_late_members(proof: Proof | None) -> str:
-    """Name the members that were compacted before they could report the snapshot's hash.
+    """Name the members that started so late that the snapshot's revision was already compacted.
 
-    `core.proof.restored` explains why a comparison with the other members proves them.
+    Such a member cannot report the snapshot's hash. `core.proof.restored` explains why it is enough to compare that
+    member with the others.
     """
     if not proof or not proof.late:
         return ""
@@ -107,11 +112,11 @@ def _describe_left_out(plan: Plan) -> str:
 def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = None, identity: str = "") -> NextStep:
     """Return the command to suggest after a run.
 
-    This is never `finish`, because nobody should delete the old data before inspecting the cluster.
+    This is never `finish`, which deletes the old data: the operator should inspect the cluster first.
     """
     if result.failed_workers:
         return result.next_step or suggest_command("resume", plan.run)
-    if result.down:  # an unlock has left a failed member down
+    if result.down:  # `unlock` has freed the hosts, but a member that failed is still down
         return suggest_command("join", next(iter(result.down)))
     if served and served.next_step:
         return served.next_step
@@ -137,9 +142,10 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
 
 
 def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
-    """Return the command to suggest once `put-back` has written the masters' files.
+    """Return the command to suggest once `put-back` has written the archived files to the masters.
 
-    This is `join` if the other masters have a quorum, and otherwise a restore of the backup next to the archive.
+    If the other masters have a quorum, the command is `join`. Otherwise it restores the backup that is stored next to
+    the archive.
     """
     written = [step.host for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_FILES]
     alive = [master.host for master in plan.facts if master.cluster_id and master.host not in written]
@@ -153,7 +159,7 @@ def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
 
 
 def _lacks_quorum(plan: Plan) -> bool:
-    """Return whether an undo has left too few masters for a quorum. See `core.plans.leave_out`."""
+    """Return whether an abort or a rollback excludes too many masters for a quorum. See `core.plans.leave_out`."""
     return plan.kind in ("abort", "rollback") and len(plan.inventory.left_out) >= len(plan.masters)
 
 
@@ -217,7 +223,7 @@ def _describe_workers(plan: Plan, result: RunResult) -> str:
 
 
 def masters_keeping_hosts_entries(plan: Plan) -> tuple[str, ...]:
-    """Return the masters whose hosts file still contains this run's lines after the run."""
+    """Return the masters whose hosts file keeps the lines that this run added to resolve peer names."""
     steps = [step for phase in plan.phases for step in phase.steps]
     removed = {step.host for step in steps if step.name == StepName.RELEASE_HOSTS}
     return tuple(step.host for step in steps if step.name == StepName.RESOLVE_HOSTS and step.host not in removed)

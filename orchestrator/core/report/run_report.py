@@ -1,7 +1,7 @@
 """The stored report of a run: one JSON document, from which the HTML and Markdown pages are rendered.
 
-The report is written at the end of every attempt and covers all attempts. It is built from the plan, the run's history
-and its result.
+A run is the execution of a plan, and an attempt is one process that works on the run. The report is written at the end
+of every attempt and covers all attempts. It is built from the plan, the run's events and the run's result.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from orchestrator.formats import load_stored, validate_stored
 from orchestrator.frozen import Frozen
 
 Lines = tuple[tuple[str, str], ...]
+"""Labelled lines: (label, value) pairs in display order."""
 
 
 class ReportTable(Frozen):
@@ -44,7 +45,13 @@ class ReportTable(Frozen):
 class AttemptRecord(Frozen):
     """One process that worked on the run: where and when it ran, and how it ended.
 
-    ``ended_s`` is null if the process was killed or is still running.
+    Attributes:
+        attempt: The name of the attempt.
+        laptop: The machine on which the process ran.
+        tool_version: The version of the orchestrator.
+        tool_build: The build of the orchestrator.
+        began_s: When the process started, in seconds since 1970.
+        ended_s: When the process ended, or null if it was killed or is still running.
     """
 
     attempt: str
@@ -58,7 +65,10 @@ class AttemptRecord(Frozen):
 
 
 class StepRecord(Frozen):
-    """One execution of a step on a host. Times are in seconds since 1970."""
+    """One execution of a step (a single action of the plan) on a host.
+
+    Times are in seconds since 1970. ``ended_s`` is null if the end is unknown, and ``reason`` explains a failure.
+    """
 
     host: str
     step: str
@@ -73,10 +83,19 @@ class RunReport(Document):
     """The report of a run, for a ticket or a post-mortem.
 
     Attributes:
+        run: The id of the run.
+        planned_by: The release of the orchestrator that made the plan.
         sentence: The state of the run in one sentence.
+        outage_began_s: When the outage began, in seconds since 1970. It is null if no service was stopped.
         outage_ended_s: When the outage ended. It is null while the outage continues.
         outage_s: The length of the outage, not counting ``paused_s``.
+        paused_s: The time spent waiting for the persistent volumes to be restored.
         summary: The closing lines that the run printed, if it reached its end.
+        identity: Labelled lines that identify the cluster, the hosts, the plan and the snapshot.
+        lost: Sentences that describe the data that the run loses.
+        overrides: The checks that the operator overrode.
+        warnings: The problems that the checks found, each labelled with the check and its hosts.
+        tables: The state of the restored members, and the objects that had changed since the snapshot.
         result: The document that the run prints with `--json`, if it reached its end.
     """
 
@@ -108,7 +127,14 @@ class RunReport(Document):
 
 @dataclass(frozen=True, slots=True)
 class AttemptResult:
-    """The results of an attempt that reached the end of the plan, which the report adds to the run's history."""
+    """The results of an attempt that reached the end of the plan. The report shows them in addition to the events.
+
+    Attributes:
+        total_s: The duration of the whole command.
+        evidence: What the restored cluster contains.
+        served: The result of checking the API servers.
+        error: The error with which the attempt ended despite reaching the end of the plan, if any.
+    """
 
     result: RunResult
     total_s: float
@@ -129,7 +155,8 @@ def make_report(
 ) -> RunReport:
     """Build the report of a run.
 
-    Without ``end``, the report contains only what the events record. ``is_done`` means that the hosts were released.
+    Without ``end``, the report contains only what the events record. ``is_done`` means that the run is complete and has
+    released its hosts. ``is_running`` means that an attempt is still working on the run.
     """
     downtime, attempts = find_outage(plan, events), _attempts(events)
     summary = result_lines(plan, end.result, end.total_s, "", end.served)[:-1] if end else ()  # omit the next command
@@ -196,7 +223,10 @@ def _warnings(plan: Plan) -> Lines:
 
 
 def _attempts(events: Sequence[Event]) -> tuple[AttemptRecord, ...]:
-    """Return the attempts that the journal records, or, without a journal, those that left markers on the hosts."""
+    """Return the attempts that the events mention.
+
+    The events come from the laptop's journal or, if there is none, from the files that steps leave on the hosts.
+    """
     attempts: dict[str, AttemptRecord] = {}
     for event in events:
         at_s, name = event_time(event), str(event.get("attempt", ""))
@@ -215,7 +245,8 @@ def _attempts(events: Sequence[Event]) -> tuple[AttemptRecord, ...]:
 def _step_record(span: StepSpan, *, is_done: bool) -> StepRecord:
     """Convert the time span of a step to a record.
 
-    A reboot leaves no end marker on its host. If the run is complete, a probe has proven that the reboot succeeded.
+    A host cannot record the end of a reboot. If the run is complete, the reboot is known to have succeeded, because
+    the run has checked that.
     """
     return StepRecord(
         host=span.host,

@@ -1,4 +1,8 @@
-"""The status of a run as text: a one-sentence summary, the commands to run next, and who holds the hosts."""
+"""The status of a run as text: a one-sentence summary, the commands to run next, and who has reserved the hosts.
+
+A run is the execution of a plan, and an attempt is one process that works on the run. A claim is the file with which an
+attempt reserves, or holds, a host. Markers are the files in which a host records the start and result of each step.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +59,10 @@ def summarize_status(
     now_s: float = 0,
     down: DownComponents | None = None,
 ) -> StatusSummary:
-    """Summarize the state of a run from the markers that its steps left on the hosts."""
+    """Summarize the state of a run from its markers (``records``) and claims, both by host.
+
+    ``undone_by`` is the run that has undone this one. ``down`` lists the components that are still stopped, by host.
+    """
     down = down or {}
     if undone_by:
         choice = OperatorChoice(suggest_command("status", undone_by), "shows the run that has undone this one")
@@ -83,7 +90,7 @@ def summarize_status(
 
 
 def _describe_no_return(plan: Plan, name: PhaseName) -> str:
-    """Say whether the run is before or past the point of no return. An undo has no such point."""
+    """Say whether the run is before or past the point of no return. Only a restore has such a point."""
     no_return = point_of_no_return(plan) if plan.snapshot else None
     if no_return is None:
         return ""
@@ -154,7 +161,7 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
 
 
 def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], unreachable: Sequence[str] = ()) -> tuple[str, ...]:
-    """Return a line for each attempt with the hosts that it holds, and a line for the unreachable hosts."""
+    """Return a line for each attempt that lists the hosts it has claimed, and a line for the unreachable hosts."""
     by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
     for host in (host for host in hosts if host not in unreachable):
         claim = claims.get(host)

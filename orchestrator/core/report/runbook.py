@@ -1,6 +1,7 @@
 """Render a plan as a runbook: a page of commands that an operator types, phase by phase and host by host.
 
-The commands only name the plan's steps and checks. `runbook_files` generates the scripts that they run.
+The commands are short, such as `./step NAME` and `./check NAME`. The module `runbook_files` generates the scripts
+behind them.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from orchestrator.core.text import pluralize, printable, shell_line
 
 RUNBOOK_TEMPLATE = "report/runbook.md"
 RUNBOOK_MACHINE = ("the machine with this runbook",)
+"""The value of ``CommandBlock.machines`` for commands that the operator types locally, not on a host."""
 _MARKUP = re.compile(r"[\\`*\[\]<>&~$]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#+=-]")
 """Text that Markdown, or GitHub's dialect, reads as markup or as a link. An underscore within a word is not markup."""
 
@@ -62,6 +64,9 @@ class RunbookSection:
     """The part of the runbook for one phase.
 
     Attributes:
+        heading: The number and the name of the phase, such as `5/12 stop`.
+        title: What the phase does.
+        note: A remark on the phase. It may be empty.
         no_return: Whether this phase is the point of no return.
         steps: The name and the title of each step.
         blocks: The commands to type.
@@ -81,7 +86,10 @@ def escape_markdown(text: object) -> str:
 
 
 def runbook_markdown(plan: Plan, templates: Mapping[str, str], name: str) -> str:
-    """Render the runbook as Markdown. ``name`` is the name of the runbook's file, which its commands refer to."""
+    """Render the runbook as Markdown.
+
+    ``name`` is the runbook's file name. The first commands extract the hosts' scripts from that file.
+    """
     environment = Environment(
         loader=DictLoader({RUNBOOK_TEMPLATE: templates[RUNBOOK_TEMPLATE]}),
         autoescape=False,  # noqa: S701 - Markdown
@@ -146,7 +154,8 @@ def _section(plan: Plan, phase: Phase) -> RunbookSection:
     return RunbookSection(
         heading=phase_heading(plan, phase),
         title=phase.title,
-        note="" if phase.name is PhaseName.STAGE else printable(phase.note),  # that note describes the laptop's uploads
+        # The note of the stage phase describes how the orchestrator uploads files, which does not apply here.
+        note="" if phase.name is PhaseName.STAGE else printable(phase.note),
         no_return=phase is point_of_no_return(plan),
         steps=tuple({step.name: printable(step.title) for step in phase.steps}.items()),
         blocks=tuple(_merge_blocks(_phase_blocks(plan, phase))),
@@ -176,7 +185,7 @@ def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[CommandBlock]:
     for steps in _rounds(phase):
         yield from (commands for step in steps for commands in _local_blocks(plan, step))
         steps_by_host: dict[str, list[Step]] = {}
-        for step in steps:  # every master records that a laptop hook has finished
+        for step in steps:  # a hook that runs on the operator's machine is recorded as done on every master
             for host in plan.masters if isinstance(step.act, LocalHook) else (step.host,):
                 steps_by_host.setdefault(host, []).append(step)
         yield from (_step_block(phase, host, host_steps) for host, host_steps in steps_by_host.items())
@@ -192,7 +201,7 @@ def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[CommandBlock]:
 def _rounds(phase: Phase) -> Iterator[Sequence[Step]]:
     """Split a phase into rounds: groups of steps that can run without a check between them.
 
-    In a sequential phase, a round has the steps of one host. Otherwise it has steps of all hosts.
+    In a sequential phase, a round has the steps of one host. In other phases, a round has steps of all hosts.
     """
     if phase.order is Order.SEQUENCE:
         yield from (tuple(steps) for _, steps in groupby(phase.steps, lambda step: step.host))
@@ -228,7 +237,7 @@ def _check_block(name: str, hosts: Sequence[str], instruction: str = "") -> Comm
 
 
 def _local_blocks(plan: Plan, step: Step) -> Iterator[CommandBlock]:
-    """Yield the commands that a step needs on the machine with the runbook: a file copy or a laptop hook."""
+    """Yield the commands that a step needs on the machine with the runbook: a file copy or the operator's own hook."""
     match step.act:
         case Push() as push if not step.repairs:
             upload = _over_ssh(plan, step.host, f"tee {shlex.quote(push.path)} >/dev/null")

@@ -1,8 +1,9 @@
 """Generate the files with which a host runs a plan's steps without the orchestrator.
 
-The runbook's last code block is one shell function that writes these files. They use the plan's own scripts and
-values, and the steps leave the usual markers. Therefore `status`, `resume`, `abort` and `rollback` also work on hosts
-where an operator typed the steps.
+A runbook is a page of commands with which an operator executes a plan by hand. Its last code block is one shell
+function that writes these files. The files use the plan's own scripts and values, and each step records its start and
+result on the host as it does under the orchestrator. Therefore `status`, `resume`, `abort` and `rollback` also work on
+hosts where an operator typed the steps.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from orchestrator.core.model.script_header import SAFE_ECHO, shell_assignments
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
 RUNBOOK_DIRECTORY = "by-hand"
+"""The subdirectory for the generated files, within the run's directory on a host."""
 BEGIN_MARKER, END_MARKER = "# Begin of the files", "# End of the files"
+"""The first and the last line of the install script, by which `sed` extracts it from the runbook."""
 _TOOLS = {"step": "by-hand/step.sh", "check": "by-hand/check.sh", "act.sh": "act.sh"}
 _UNSAFE = re.compile(rf"[^\t\n -~]|^(?:{BEGIN_MARKER}|{END_MARKER}| *```)", re.MULTILINE)
 """Text that could end a here-document, the generated script or its Markdown fence.
@@ -38,7 +41,7 @@ def runbook_directory(plan: Plan, host: str) -> str:
 def precondition_queries(phase: Phase) -> tuple[Query, ...]:
     """Return the queries that check the preconditions of a phase and of all its steps.
 
-    None is skipped, because an unknown amount of time passes between the commands that an operator types.
+    A runbook checks every precondition, because an unknown amount of time passes between an operator's commands.
     """
     probes = [phase.requires, *(step.requires for step in phase.steps)]
     queries = (query for probe in probes if probe for query in probe.looks)
@@ -51,14 +54,14 @@ def needs_check(step: Step) -> bool:
 
 
 def runbook_hosts(plan: Plan) -> tuple[str, ...]:
-    """Return the hosts that need the files: those that the plan stops, and workers that do more than reboot."""
+    """Return the hosts that need the files: every host whose services are stopped or that does more than reboot."""
     names = {step.host for phase in plan.phases for step in phase.steps if not isinstance(step.act, Reboot)}
     names |= {host.name for host in plan.inventory.hosts_to_stop}
     return tuple(host.name for host in plan.inventory.hosts if host.name in names)
 
 
 def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
-    """Return a shell script that writes the files for the host that is named in its first argument."""
+    """Return a shell script that writes a host's files. The script takes the host's name as its first argument."""
     lines = [BEGIN_MARKER, "prepare() {", "case $1 in"]
     lines += [f"{host}) state={shlex.quote(_state_directory(plan, host))} ;;" for host in runbook_hosts(plan)]
     lines += ['*) echo "name one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
@@ -95,8 +98,8 @@ def _mkdir_command(names: Mapping[str, str]) -> str:
 def _write_command(name: str, text: str) -> str:
     """Return the shell command that writes a file with exactly this text.
 
-    Every host runs the generated script, and the text may contain output from a single host. Text that could break out
-    of a here-document is therefore encoded in base64.
+    The text may contain output from one host, and every host runs the generated script. To keep one host from injecting
+    commands into the others, text that could break out of a here-document is encoded in base64.
     """
     if _UNSAFE.search(text):
         return f"base64 -d >{shlex.quote(name)} <<'END'\n{base64.encodebytes(text.encode()).decode()}END"
@@ -125,10 +128,10 @@ def _host_files(plan: Plan, host: str) -> Iterator[tuple[str, str]]:
 
 
 def _step_file(plan: Plan, step: Step) -> str:
-    """Return the file from which `step.sh` reads a step.
+    """Return the content of the file from which `step.sh` reads a step.
 
-    Its first line has four fields: the timeout, whether the step leaves a daemon running, whether it may run again
-    after it was killed, and the name of its script.
+    The first line has four fields: the timeout, whether the step leaves a daemon running, whether the step may run
+    again after it was killed, and the name of the step's script.
     """
     rerunnable = "yes" if step.rerunnable else "no"
     match step.act:
@@ -150,10 +153,11 @@ def _verify_copy_command(push: Push) -> str:
 
 
 def _check_files(plan: Plan, host: str, name: str, probe: Probe) -> Iterator[tuple[str, str]]:
-    """Yield the name and the content of the file from which `check.sh` reads each of a probe's queries on this host.
+    """Yield the name and the content of a file for each query that the probe (a read-only check) sends to this host.
 
-    The first line has the timeout, how long to wait for success, and the name of the script. For the proof of a
-    restore, it also has the expected HashKV, the cluster id, and whether all members are checked together.
+    `check.sh` reads these files. The first line has the timeout, how long to wait for success, and the name of the
+    script. If the probe verifies restored members, that line also has the expected HashKV, the expected cluster id, and
+    whether all members are checked together.
     """
     expected = ""
     if probe.judge in (Judge.MEMBER, Judge.AGREE):
@@ -167,9 +171,9 @@ def _check_files(plan: Plan, host: str, name: str, probe: Probe) -> Iterator[tup
 
 
 def _call_text(plan: Plan, call: Exec | Script | Hook, expected: str = "") -> str:
-    """Return the rest of a step file or check file, from the script's name in the first line onwards.
+    """Return the rest of a step file or check file, starting with the script's name in the first line.
 
-    For a script, the following lines set its values and arguments. For an executable, they run it.
+    If ``call`` is a script, the following lines set its values and arguments. Otherwise they run the command directly.
     """
     command = plan.command(call)
     if isinstance(call, Script):

@@ -1,4 +1,4 @@
-"""The history of a cluster's runs, as a table and as JSON."""
+"""The history of a cluster's runs (executions of plans), as a table and as JSON."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from orchestrator.core.text import format_duration
 from orchestrator.errors import suggest_command
 
 HEADINGS = ("run", "kind", "when", "outcome")
+"""The header row of the table of runs."""
 
 
 def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
@@ -33,7 +34,10 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
 
 
 def kept_data_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines with the data that a run still keeps, and the commands that undo the run or delete it."""
+    """Return labelled lines that say where a run keeps the old etcd data, and which commands still apply to the run.
+
+    `rollback` undoes the run, and `finish` deletes the old data. ``inventory`` is the path to use in these commands.
+    """
     if not run.commands:
         return ()
     commands = ((command, suggest_command(command, run.plan.run).to_shell(inventory)) for command in run.commands)
@@ -53,7 +57,10 @@ def describe_outcome(run: PastRun) -> str:
 def runs_json(
     cluster: str, history: RunHistory, silent: Sequence[str] = (), down: DownComponents | None = None
 ) -> RunsDocument:
-    """Build the document that lists the runs that are recorded on the masters, newest first."""
+    """Build the document that lists the runs that are recorded on the masters, newest first.
+
+    ``silent`` lists the unreachable hosts, and ``down`` lists the components that are still stopped, by host.
+    """
     return RunsDocument(
         cluster=cluster,
         runs=tuple(run_json(run) for run in history.runs),

@@ -1,4 +1,8 @@
-"""Lines and table rows that describe the steps of a plan, its probes, and the exact commands that they run."""
+"""Lines and table rows that describe the steps and probes of a plan, and the exact commands that they run.
+
+A step is one action on one host. A probe is a read-only check that consists of queries to hosts. A barrier is the probe
+that must pass before the next phase starts.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ class StepRow:
 
 
 def condition_lines(plan: Plan, phase: Phase) -> Lines:
-    """Return labelled lines with the order of a phase's steps, and what must hold before, during and after it."""
+    """Return labelled lines with the order of a phase's steps, and the conditions before, during and after them."""
     lines = []
     if phase.requires:
         lines.append(("needs", describe_probe(plan, phase.requires)))
@@ -154,7 +158,7 @@ def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
 
 
 def _collapse_worker_commands(plan: Plan, lines: Sequence[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
-    """Collapse many commands that differ only in a worker's name into the first one and a count of the others."""
+    """Shorten a long series of commands that differ only in a worker's name: yield the first, and count the rest."""
     workers = {name for host in plan.inventory.workers for name in (host.name, host.node)}
     by_pattern: dict[tuple[str, str, str], list[tuple[str, str, str]]] = {}
     for line in lines:
