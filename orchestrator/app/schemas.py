@@ -1,4 +1,4 @@
-"""The JSON Schemas of all files and of the documents that commands print with `--json`."""
+"""The JSON Schemas of all file formats, and of the documents that commands print with `--json`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,10 @@ PUBLISHED_NAMES = {
     "TransferCompression": "Packing",
     "WalPosition": "LogOf",
 }
-"""The released name of each schema definition whose class has another name. Users' tools may refer to these."""
+"""The published name of each schema definition, by class name, for the classes whose own name differs.
+
+The published names must not change, because users' tools may refer to them.
+"""
 
 
 class _PublishedSchema(GenerateJsonSchema):
@@ -51,7 +54,7 @@ class _PublishedSchema(GenerateJsonSchema):
 
 
 def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
-    """Return a function that builds each schema, by the schema's name."""
+    """Return a mapping from each schema's name to a function that builds the schema."""
     models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **dict(document_types())}
     return {
         "inventory": lambda: inventory_schema(DISTROS),

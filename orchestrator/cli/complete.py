@@ -1,4 +1,4 @@
-"""Shell completion for fixed choices, for names from the inventory, and for the runs that this laptop knows.
+"""Shell completion for fixed choices, for names from the inventory, and for the ids of runs recorded on this machine.
 
 A completion that fails offers nothing, because an error message would corrupt the line that is being typed.
 """
@@ -16,9 +16,11 @@ if TYPE_CHECKING:
     from orchestrator.core.inventory.inventory import Inventory
 
 INVENTORY_VARIABLE = "ORCHESTRATOR_INVENTORY"
+"""The environment variable that names the inventory file."""
 DEFAULT_INVENTORY = "orchestrator.yml"
-"""The inventory in the current directory that is used if neither `-i` nor the environment variable names one."""
+"""The inventory file that is used if neither `-i` nor the environment variable names one."""
 Completer = Callable[[Any, str], list[str]]
+"""A function that takes Typer's context and a partly typed word, and returns the possible completions."""
 
 
 def _make_completer(list_values: Callable[[Any], Iterable[str]]) -> Completer:
@@ -57,6 +59,10 @@ def _list_runs(context: typer.Context) -> Iterable[str]:
 
 
 master_names = _make_completer(lambda context: [host.name for host in _load_inventory(context).masters])
+"""A completer that offers the names of the inventory's masters."""
 cluster_name = _make_completer(lambda context: [_load_inventory(context).cluster])
+"""A completer that offers the name of the inventory's cluster."""
 override_names = _make_completer(_list_overrides)
+"""A completer that offers the names of the checks that `--override` accepts."""
 run_ids = _make_completer(_list_runs)
+"""A completer that offers the ids of the cluster's runs that are recorded on this machine, newest first."""

@@ -19,7 +19,9 @@ async def confirm_plan(
 ) -> None:
     """Print the plan and ask the operator to confirm it.
 
-    The steps are shown only with ``verbose``. Every object in ``cost_rows`` is listed by name.
+    The steps are shown only with ``verbose``. ``cost_rows`` holds the Kubernetes objects that a restore will delete,
+    revert or recreate, and each of them is listed by name. ``confirm`` is the value of `--confirm`.
+
     Raises NotConfirmedError unless ``confirm`` is the cluster's name, or the operator types that name on a terminal.
     """
     from orchestrator.adapters.screen.layout import print_pairs
@@ -28,7 +30,8 @@ async def confirm_plan(
     from orchestrator.core.report.plan import lost_lines, reboot_lines
 
     with cluster.reporter.suspended():
-        brief = not verbose and plan.kind != "finish"  # the steps of a finish list what will be deleted
+        # For `finish`, always show the steps, because they name the files that will be deleted.
+        brief = not verbose and plan.kind != "finish"
         print_plan(stderr_console(), plan, verbose=verbose, brief=brief, resource_costs=cost_rows)
         # Repeat the data loss and the reboots above the prompt, because the plan may have scrolled off the screen.
         if confirm is None and (warnings := (*lost_lines(plan), *reboot_lines(plan))):
@@ -65,9 +68,10 @@ def refuse_wrong_name(name: str, confirm: str | None) -> None:
 
 
 async def confirm_destroyed(cluster: Cluster, left_out: tuple[Host, ...], destroyed: list[str] | None) -> None:
-    """Require confirmation that the old disk of each left-out master is gone.
+    """Require confirmation that the old disk is gone for each master that `--without` leaves out.
 
-    The operator names the master with `--destroyed` or types its name on a terminal. Raises NotConfirmedError.
+    The operator confirms by passing the master's name to `--destroyed`, or by typing it on a terminal. Raises
+    NotConfirmedError.
     """
     from orchestrator.app.session.terminal import ask
 

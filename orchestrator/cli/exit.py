@@ -46,7 +46,7 @@ def _treat_signals_as_ctrl_c() -> Iterator[None]:
         if is_first:
             is_first = False
             record_signal(number)
-        # asyncio installs its own SIGINT handler, and a background job has none.
+        # Use the current SIGINT handler, which may be asyncio's. A background job has none, so use Python's default.
         sigint_handler = signal.getsignal(signal.SIGINT)
         if not callable(sigint_handler):
             sigint_handler = signal.default_int_handler
@@ -64,7 +64,7 @@ def _treat_signals_as_ctrl_c() -> Iterator[None]:
 
 
 def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path | None = None) -> None:
-    """Run the asynchronous body of a command. On an error, print it with the next step and exit with its code.
+    """Run the asynchronous body of a command. On an error, print the error and exit with its exit code.
 
     ``inventory`` is the path to use in the suggested next command.
     """
@@ -105,7 +105,7 @@ def warn(text: str) -> None:
 
 
 def print_dry_run(plan: Plan, next_step: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
-    """Print a plan and the command that would run it."""
+    """Print a plan, and the command that would execute the plan."""
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.core.report.json_output import plan_json
@@ -117,7 +117,7 @@ def print_dry_run(plan: Plan, next_step: NextStep, inventory: Path, as_json: boo
 
 
 def print_run_result(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
-    """Print the result of a run, and then raise the error that keeps the run open, if there is one."""
+    """Print the result of an executed plan. Then raise ``completed.error``, if it is set."""
     from orchestrator.adapters.screen.reporters import stderr_console
 
     try:
@@ -187,8 +187,8 @@ def _log_failure(message: str, *values: object) -> str:
 def flush_and_exit(code: int | str) -> NoReturn:
     """Exit with this code, even if the terminal is gone and buffered output cannot be written.
 
-    Python replaces the exit code with 120 if its final flush fails. Redirecting the stream to the null device is the
-    remedy that the documentation of the `signal` module gives.
+    Python replaces the exit code with 120 if its final flush fails. To prevent that, a failing stream is redirected to
+    the null device, as the documentation of the `signal` module recommends.
     """
     for stream in (sys.stdout, sys.stderr):
         try:

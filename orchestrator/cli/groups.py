@@ -42,9 +42,9 @@ _READ_ONLY = {
     "orchestrator backup": ("list", "status"),
     "orchestrator snapshot": ("diff", "get", "inspect", "ls", "status", "verify"),
 }
-"""The commands that change no cluster, by group. Only these are suggested for a mistyped name."""
+"""The commands that never change a cluster, by parent command. Only these are suggested for a mistyped name."""
 _MAX_SUMMARY_LENGTH = 200
-"""High enough that Typer wraps a long summary instead of truncating it."""
+"""The length limit for a command's summary. It is so high that Typer wraps a long summary instead of truncating it."""
 
 
 class CommandGroup(TyperGroup):
@@ -74,8 +74,8 @@ class CommandGroup(TyperGroup):
 class LazyGroup(CommandGroup):
     """The root group, which imports a command's module on first use.
 
-    Typer takes a tenth of a second to read the options of all commands. This is the pattern of "Lazily Loading
-    Subcommands" in Click's documentation.
+    Loading all commands at startup would take Typer a tenth of a second. This class follows the pattern of "Lazily
+    Loading Subcommands" in Click's documentation.
     """
 
     def list_commands(self, ctx: Any) -> list[str]:

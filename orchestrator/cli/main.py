@@ -28,7 +28,7 @@ app = typer.Typer(
     "Start with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They change nothing on any host.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    rich_markup_mode=None,  # importing rich's help formatter takes twice as long as all other imports together
+    rich_markup_mode=None,  # rich's help formatter takes twice as long to import as all other modules together
     context_settings={"max_content_width": 120, "help_option_names": ["-h", "--help"]},
     add_completion=True,
     suggest_commands=False,  # `CommandGroup` suggests only commands that change nothing
@@ -55,7 +55,7 @@ def program_options(
 
 
 def load_all_commands() -> Any:
-    """Return the root group with every command in its ``commands``, for tools that walk the whole command line."""
+    """Return the root group with all commands loaded, for tools that inspect every command and option."""
     root: Any = typer.main.get_command(app)
     context = typer.Context(root)
     root.commands = {name: root.get_command(context, name) for name in root.list_commands(context)}

@@ -147,6 +147,7 @@ def _print_raw(values: list[bytes]) -> None:
 
 
 def _without_secrets(stored: list[StoredObject]) -> list[StoredObject]:
+    """Return the objects that are not Secrets, and warn if any Secret was left out."""
     from orchestrator.core.text import pluralize
 
     non_secrets = [entry for entry in stored if entry.key.resource != "secrets"]

@@ -52,7 +52,10 @@ def _validate_rate(text: str) -> str:
 
 
 def _export_identity(path: Path | None) -> Path | None:
-    """Put the identity file's path into the environment, where all snapshot readers find it, even in a resumed run."""
+    """Put the path of the identity file, the secret key that decrypts backups, into the environment.
+
+    All code that reads a snapshot finds the path there, even in a resumed run.
+    """
     if path:
         from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 
@@ -61,7 +64,7 @@ def _export_identity(path: Path | None) -> Path | None:
 
 
 def _export_host_timeout(text: str) -> str:
-    """Validate the timeout and put it into the environment, where all connections find it, even in subprocesses."""
+    """Validate the timeout and put it into the environment, so that it applies to connections in subprocesses too."""
     from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, parse_host_timeout
 
     if text:
@@ -74,14 +77,20 @@ def _export_host_timeout(text: str) -> str:
 
 
 def optional_snapshot(option: str | None, argument: str | None) -> str | None:
-    """Return the snapshot given as an option or as an argument, if any. Raises UsageError if the two differ."""
+    """Return the snapshot that `--snapshot` or the positional argument names, or None if neither is given.
+
+    Raises UsageError if the two differ.
+    """
     if option and argument and option != argument:
         raise UsageError(f"two snapshots are named: {argument} and --snapshot {option}")
     return option or argument
 
 
 def required_snapshot(command: str, option: str | None, argument: str | None) -> str:
-    """Return the snapshot given as an option or as an argument. Raises UsageError if there is none, or they differ."""
+    """Return the snapshot that `--snapshot` or the positional argument names.
+
+    Raises UsageError if both are missing, or if they differ.
+    """
     if snapshot := optional_snapshot(option, argument):
         return snapshot
     raise UsageError("Missing option '--snapshot'.", suggest_external("orchestrator", command, "--help"))
@@ -230,7 +239,7 @@ Destroyed = Annotated[
 
 
 def confirmation_flags(volumes_done: bool) -> frozenset[str]:
-    """Return the flags with which the operator has answered a run's prompts in advance."""
+    """Return the command-line flags with which the operator has answered later prompts in advance."""
     return frozenset(("--volumes-done",)) if volumes_done else frozenset()
 
 

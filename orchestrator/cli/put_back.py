@@ -1,4 +1,4 @@
-"""The `put-back` command, which restores the masters' files from a secrets archive."""
+"""The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
 
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:
-    """Reject unknown check names. The checks of `restore` are accepted, so a script can pass one list to both."""
+    """Reject unknown check names. The checks of `restore` are accepted too, so one list can serve both commands."""
     from orchestrator.core.model.finding import OVERRIDABLE
 
     for name in names or ():
@@ -155,7 +155,10 @@ class _Arguments:
 
 @contextmanager
 def _explain_interruption() -> Iterator[None]:
-    """Turn a cancellation into an error that says to repeat the command, because a recovery has no run to resume."""
+    """Turn a cancellation into an error that tells the operator to repeat the command.
+
+    The usual advice, `resume`, does not apply, because `recover` stores no progress on the hosts.
+    """
     from asyncio import CancelledError
 
     from orchestrator.engine.stop import interruption_error
@@ -175,7 +178,10 @@ def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
 
 
 async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
-    """Run the recovery with a prompt for the cluster's name, and print the plan or the result."""
+    """Plan the recovery, ask for the cluster's name as confirmation, and write the objects.
+
+    Print the result, or only the plan if nothing is written.
+    """
     from orchestrator.adapters.screen.layout import print_pairs
     from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
     from orchestrator.app.objects.recover import manifest_export_error
@@ -229,6 +235,7 @@ def _follow_up_commands(recovery: RecoveryPlan, arguments: _Arguments) -> dict[s
 
 
 def _hint_lines(recovery: RecoveryPlan, arguments: _Arguments) -> list[tuple[str, str]]:
+    """Return the labelled output lines that suggest the follow-up commands."""
     commands_by_subject = _follow_up_commands(recovery, arguments).items()
     return [
         row
@@ -238,7 +245,10 @@ def _hint_lines(recovery: RecoveryPlan, arguments: _Arguments) -> list[tuple[str
 
 
 def _print_manifests(recovery: RecoveryPlan, *, secrets: bool) -> None:
-    """Print the objects that the cluster lacks as YAML, for `kubectl apply` or Git."""
+    """Print YAML manifests of the objects that the cluster lacks, for `kubectl apply` or Git.
+
+    Warn about what a manifest cannot do, such as setting an owner reference or rebinding a released volume.
+    """
     from orchestrator.adapters.config.yaml import write_yaml
     from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction
 

@@ -10,7 +10,7 @@ from typer.core import TyperGroup
 
 
 def find_repeated_option(command: Any, words: Sequence[str]) -> str:
-    """Return the first single-valued option that is given two different values, or an empty string."""
+    """Return the first option that takes one value but is given two different ones, or an empty string if none is."""
     options = {name: option for option in command.params if option.param_type_name == "option" for name in option.opts}
     values: dict[str, str] = {}
     rest = iter(words)
@@ -31,7 +31,11 @@ def find_repeated_option(command: Any, words: Sequence[str]) -> str:
 
 
 def _options_in(word: str) -> Iterator[tuple[str, str | None]]:
-    """Yield each option that an argument may name, with any attached value, as in `--to=x` or `-qix`."""
+    """Yield each option that an argument may name, together with its attached value or None.
+
+    `--to=x` yields `--to` with "x". `-qi` yields `-q` with "i" and then `-i` with None, because only the caller knows
+    whether `-q` takes a value.
+    """
     if word.startswith("--"):
         name, equals, value = word.partition("=")
         yield name, value if equals else None

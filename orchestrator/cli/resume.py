@@ -1,4 +1,4 @@
-"""The commands that continue a run or perform one part of a restore: `resume`, `restart-workers` and `join`."""
+"""The commands that continue an interrupted plan or repeat a part of a restore: `resume`, `restart-workers`, `join`."""
 
 from __future__ import annotations
 

@@ -32,8 +32,8 @@ async def connect(
 ) -> AsyncIterator[Cluster]:
     """Load the inventory, connect to its hosts, and yield the cluster with a progress reporter.
 
-    Arguments that can be checked locally are checked before the first login. If the command fails later, the error
-    is extended with the services that are down.
+    Arguments that can be checked locally are checked before the first login. If the command fails later, a list of the
+    services that are down is added to its error.
 
     Args:
         inventory: The inventory, its path, or None for the default file.
@@ -41,9 +41,9 @@ async def connect(
         without: Hosts that are permanently lost (`--without`). They must be in the inventory.
         gone: Lost etcd members that have no host in the inventory (`--gone`).
         confirm: The value of `--confirm`. If given, it must be the cluster's name.
-        master: A host that the command will act on. If given, it must be a master.
+        master: A host on which the command will act. If given, it must be a master.
         workers_later: Whether to postpone connecting to the workers.
-        late: Masters that the run continues without for now (`--late`).
+        late: Masters that a resumed run skips temporarily, and that catch up afterwards (`--late`).
     """
     from orchestrator.adapters.config.inventory_file import load_inventory
     from orchestrator.adapters.screen.reporters import make_reporter
@@ -74,8 +74,8 @@ async def connect(
 async def with_optional_snapshot(
     snapshot: str | None, connection: AbstractAsyncContextManager[Cluster]
 ) -> AsyncIterator[tuple[Cluster, ReadableSnapshot | None]]:
-    """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
-    if snapshot:  # without a snapshot, `check` starts faster by not importing the readers
+    """Connect to the cluster, and yield the cluster and the snapshot. The snapshot is None if none is named."""
+    if snapshot:  # the import is here so that `check` starts faster without a snapshot
         from orchestrator.app.sources.access import connect_with_snapshot
 
         async with connect_with_snapshot(snapshot, connection) as (cluster, source):
@@ -88,7 +88,7 @@ async def with_optional_snapshot(
 def open_standalone_snapshot(
     snapshot: str, inventory: Path | None, *, quiet: bool
 ) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
-    """Open a snapshot for a command that needs no cluster. It connects to hosts only if the file is on one of them."""
+    """Open a snapshot for a command that needs no cluster. This connects to hosts only if one of them has the file."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.sources.access import standalone_snapshot
 

@@ -1,4 +1,7 @@
-"""The commands that show current and past runs: `status`, `runs` and `report`."""
+"""The commands that show current and past runs: `status`, `runs` and `report`.
+
+A run is the execution of one plan, such as a restore. It is open for as long as it keeps the masters reserved.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ if TYPE_CHECKING:
 
 commands = typer.Typer()
 RECENT_RUN_COUNT = 5
-"""The number of runs that `status` lists if none is open."""
+"""The number of past runs that `status` lists if no run is open."""
 WATCH_INTERVAL_S = 5.0
 
 
@@ -65,9 +68,9 @@ async def _show_status(
     verbose: int,
     previous: StatusSummary | None = None,
 ) -> StatusSummary | None:
-    """Print the state of the run and return its outlook. If no run is open, print the recent runs and return None.
+    """Print the state of the run, and return its summary. If no run is open, print the recent runs and return None.
 
-    The text output is skipped if the outlook is the same as ``previous``.
+    The text output is skipped if the summary has the same sentence as ``previous``.
     """
     from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.adapters.screen.run_tables import print_status
@@ -79,18 +82,18 @@ async def _show_status(
         return None
     state, plan = run_and_plan
     unreachable = tuple(sorted(cluster.connections.failures))
-    outlook, events = await listing.assess_run(cluster, state, plan)
+    summary, events = await listing.assess_run(cluster, state, plan)
     if as_json:
         from orchestrator.core.report.json_output import status_json
 
-        print_json(status_json(plan, state.records, state.claims, outlook, events, state.undone_by, unreachable))
-    elif previous is None or previous.sentence != outlook.sentence:
+        print_json(status_json(plan, state.records, state.claims, summary, events, state.undone_by, unreachable))
+    elif previous is None or previous.sentence != summary.sentence:
         shown_events = events if verbose else ()
         console = stdout_console()
         if previous and console.is_terminal:
             console.clear()
-        print_status(console, plan, state.records, state.claims, inventory, outlook, shown_events, unreachable)
-    return outlook
+        print_status(console, plan, state.records, state.claims, inventory, summary, shown_events, unreachable)
+    return summary
 
 
 @commands.command()
@@ -113,7 +116,7 @@ def runs(
 
 
 async def _show_runs(cluster: Cluster, inventory: Path, limit: int | None, *, as_json: bool) -> None:
-    """Print the newest ``limit`` runs, or all runs if it is None, and the services that are down."""
+    """Print the newest ``limit`` runs, and the services that are down. If ``limit`` is None, print all runs."""
     from orchestrator.adapters.screen.check_tables import print_stopped_components
     from orchestrator.adapters.screen.layout import print_lines
     from orchestrator.adapters.screen.reporters import stdout_console

@@ -9,7 +9,7 @@ from typing import TextIO
 
 
 class _PipeTolerantFile(io.FileIO):
-    """An output file that discards data after its reader exits (`| head`), so that the command finishes normally.
+    """An output file that discards data once its reader, such as `head`, has exited, so that the command can finish.
 
     If standard output fails for another reason, such as a full disk, OSError is raised once. Later output is discarded,
     so that the flush at exit does not fail again.
@@ -32,8 +32,8 @@ class _PipeTolerantFile(io.FileIO):
 def prepare_streams() -> None:
     """Open any closed standard stream on the null device, and make the output streams tolerate broken pipes.
 
-    Otherwise the next file to be opened, such as the journal, would get the closed stream's descriptor, and printed
-    output would end up in that file.
+    If a standard stream stayed closed, the next file to be opened would get its descriptor, and printed output would
+    end up in that file.
     """
     for fd in range(3):
         try:

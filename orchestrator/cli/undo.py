@@ -1,6 +1,7 @@
 """The `abort`, `rollback`, `finish` and `unlock` commands, which undo or close a run.
 
-They share one implementation, because only their plans differ.
+A run is the execution of one plan, such as a restore. The four commands share one implementation, because only their
+own plans differ.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ _DEFAULT_RUNS = {
     "finish": "the open run, or else the newest that kept files",
     "unlock": "the open run",
 }
+"""The run on which each command acts if the operator names none, in the words of the help text."""
 
 
 def make_command(kind: UndoKind) -> Callable[..., None]:
@@ -76,7 +78,10 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
 
 
 def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signature:
-    """Return the signature that Typer sees: each command has its own default run, and only `rollback` has overrides."""
+    """Return the signature that Typer sees for one of the four commands.
+
+    The help for the run argument names that command's default, and only `rollback` has the `--override` option.
+    """
     signature = inspect.signature(command, eval_str=True)
     parameters = dict(signature.parameters)
     argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.run_ids)
@@ -87,10 +92,10 @@ def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signatur
 
 
 def _real_run_command(undoing: PlannedUndo, run: str | None, without: Sequence[str]) -> NextStep:
-    """Return the command that performs the undo that a dry run has shown."""
+    """Return the command to suggest after `--dry-run`, which executes the plan that was shown."""
     flags = [word for name in undoing.plan.overrides for word in ("--override", name)]
     flags += [word for name in without for word in ("--without", name)]
-    # Without a run id, `finish` also deletes the files of earlier undos. Adding the id would thus change the plan.
+    # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. An id would change the plan.
     named = () if undoing.other_runs and not run else (undoing.plan.undoes,)
     return suggest_command(undoing.kind, *named, *flags)
 

@@ -9,6 +9,7 @@ import typer
 
 commands = typer.Typer()
 PACKAGES = ("asyncssh", "cryptography", "pydantic", "rich", "typer", "obstore")
+"""The dependencies whose versions are printed."""
 
 
 @commands.command("version")

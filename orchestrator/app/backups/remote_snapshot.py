@@ -1,4 +1,8 @@
-"""Create a snapshot on a master, download and verify it, and delete the master's copy."""
+"""Create a snapshot on a master, download and verify it, and delete the master's copy.
+
+On the master, each job is a small run: it has an id and a directory of its own, in which its steps are recorded. On the
+laptop, the snapshot is downloaded into a spool, which is a private directory for temporary files.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,9 @@ from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import HostReadError, Remote
 
 _SETTLE_S = 10.0
+"""How long to wait for steps that are still running on the master."""
 _SWEEP = "backup.sweep"
+"""The step that deletes the snapshots that interrupted backups left on the master more than a day ago."""
 
 
 class NoSnapshotError(Exception):
@@ -38,6 +44,7 @@ class RemoteSnapshotJob:
 
     Attributes:
         directory: The run's directory on the master, in which the snapshot is created.
+        attempt: The name under which the master records this process's steps.
     """
 
     cluster: Cluster
@@ -46,7 +53,7 @@ class RemoteSnapshotJob:
     attempt: str
 
     async def run_step(self, step: str, script: Script) -> None:
-        """Run one step on the master."""
+        """Run a script on the master as the step named ``step``, and wait for it to finish."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"the snapshot failed: {outcome.last_line}")
@@ -105,6 +112,7 @@ async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> A
 
 
 def _verify_snapshot(part: Path) -> SnapshotFacts:
+    """Verify a downloaded snapshot and return its facts. Raises NoSnapshotError if the file is damaged."""
     reader = ContentsReader()
     try:
         facts = open_snapshot(part, reader).facts

@@ -1,4 +1,7 @@
-"""The `salvage` command: build a snapshot from the best surviving data when there is no quorum and no backup."""
+"""The `salvage` command: build a snapshot from the best surviving data when there is no quorum and no backup.
+
+The snapshot is built on a master, and then downloaded into a spool: a private directory for temporary files.
+"""
 
 from __future__ import annotations
 
@@ -41,9 +44,10 @@ class SalvageResult:
     """The result of a salvage.
 
     Attributes:
-        candidates: The masters that have data, the best first.
-        failed: The reason for each master that provided no snapshot.
-        unreachable: The reason for each master that could not be queried.
+        path: The snapshot file that was written.
+        candidates: The masters that have data, starting with the one whose WAL is the most advanced.
+        failed: For each master that provided no snapshot, the reason.
+        unreachable: For each master that could not be queried, the reason.
     """
 
     path: Path
@@ -56,8 +60,8 @@ class SalvageResult:
 async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Path | None = None) -> SalvageResult:
     """Write a snapshot of the best surviving data to ``path``, which must end in `.db`.
 
-    ``only_host`` restricts the choice to one master, and ``etcd`` is a binary to upload and use there. If no member's
-    WAL can be replayed, the newest intact database is used without its WAL.
+    ``only_host`` restricts the choice to one master. ``etcd`` is a local etcd binary to upload and run on the chosen
+    master. If no member's WAL can be replayed, the newest intact database is used without its WAL.
 
     Raises RefusedError if the cluster has a quorum or the masters hold data of different clusters. Raises
     OrchestratorError if no master has data that etcd can open.
@@ -102,9 +106,10 @@ async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Pat
 async def _fetch_best_database(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], spool: Spool, name: str, failed: dict[str, str]
 ) -> tuple[str, SnapshotFacts] | None:
-    """Download each master's database, and return the host and facts of the intact one with the highest index.
+    """Download each master's database, and return the host and the facts of the best one, or None if none is intact.
 
-    If a master's database is unusable, the reason is appended to its entry in ``failed``.
+    The best database is the intact one with the highest consistent index. If a master's database is unusable, the
+    reason is appended to that master's entry in ``failed``.
     """
     intact: dict[str, SnapshotFacts] = {}
     run = new_run_id(cluster.clock)
@@ -128,7 +133,7 @@ async def _fetch_best_database(
 async def _observe_masters(cluster: Cluster) -> Observation:
     """Gather facts from the masters, some of which may be unreachable.
 
-    Raises LockedError during a run, and RefusedError if the cluster has a quorum.
+    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(observation)
@@ -141,18 +146,18 @@ async def _observe_masters(cluster: Cluster) -> Observation:
 async def _find_candidates(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], only_host: str | None
 ) -> tuple[tuple[SalvageCandidate, ...], dict[str, str]]:
-    """Return the masters that have data, the best first, and the reason why each other master has none.
+    """Return the masters that have data, best first, and for each of the other masters the reason why it has none.
 
     Raises RefusedError.
     """
-    newborn = {name for name, facts in facts_by_host.items() if facts.member.started_new_cluster}
+    in_new_cluster = {name for name, facts in facts_by_host.items() if facts.member.started_new_cluster}
     queried = [
         facts
         for name, facts in facts_by_host.items()
-        if only_host == name or (only_host is None and name not in newborn)
+        if only_host == name or (only_host is None and name not in in_new_cluster)
     ]
     candidates: list[SalvageCandidate] = []
-    failed = {} if only_host else dict.fromkeys(newborn, "its etcd has started a new cluster")
+    failed = {} if only_host else dict.fromkeys(in_new_cluster, "its etcd has started a new cluster")
     cluster.reporter.note(f"reading the end of etcd's WAL on {', '.join(facts.host for facts in queried)}")
     ends = await asyncio.gather(*(_read_wal_end(cluster, facts) for facts in queried))
     for facts, end in zip(queried, ends, strict=True):
@@ -164,7 +169,7 @@ async def _find_candidates(
 
 
 async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | NoSnapshotError:
-    """Read the last entry of a member's WAL. If that fails, return the error instead of raising it."""
+    """Describe a member by the last entry of its WAL. If that fails, return the error instead of raising it."""
     if facts.member.config is None:
         return NoSnapshotError("its etcd configuration cannot be read")
     output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)

@@ -32,7 +32,7 @@ class ScheduleChange:
 
     Attributes:
         plan: The plan that makes the change, or None if nothing changes.
-        diffs: The lines of a diff between the installed files and the desired ones.
+        diffs: The lines of a diff between the installed schedule files and the desired files.
     """
 
     plan: Plan | None
@@ -85,6 +85,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, invent
 
 
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
+    """Return whether a master has other schedule files than ``files``, or has them but its timer is not active."""
     return dict(installed.files) != files or (bool(files) and not installed.active)
 
 
@@ -97,8 +98,8 @@ def _require_systemd(installed: dict[str, MasterSchedule], desired: dict[str, di
 async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: ScheduleSettings) -> None:
     """Raise RefusedError unless every named host can take scheduled backups safely.
 
-    A host is not ready if other users could modify its backups, if it cannot encrypt them, or if it lacks the systemd
-    unit that should be started when a backup fails.
+    A host is not ready if other users could modify its backups, or if it cannot encrypt the backups. It is also not
+    ready if it lacks the systemd unit that should be started when a backup fails.
     """
     unit = on_failure_unit(terms.on_failure, cluster.inventory.cluster)
     script = query_script(

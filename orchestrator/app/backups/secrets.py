@@ -41,8 +41,10 @@ async def store_secrets_archive(
 ) -> StoredArchive:
     """Store one archive with the files of all masters next to a backup.
 
-    ``backup`` is the name and the time of that backup. Unreachable masters are left out. Raises UnprovenError if no
-    master provides its files, and OrchestratorError if the store rejects the archive.
+    ``backup`` is the name and the time of that backup. The archive is encrypted for the public keys in ``recipients``,
+    and waits in ``spool``, a directory for temporary files, until it is stored. Unreachable masters are left out.
+
+    Raises UnprovenError if no master provides its files, and OrchestratorError if the store rejects the archive.
     """
     name, at_utc = backup
     hosts = cluster.inventory.hosts_to_stop
@@ -77,7 +79,10 @@ async def store_secrets_archive(
 
 
 async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
-    """Return the cluster specification that the vendor's agent prints, or None if there is no agent or it fails."""
+    """Return the cluster specification that the distribution's agent, such as Kublr's, prints on a host.
+
+    Return None if the distribution has no agent, or if the agent fails.
+    """
     script = cluster.distro.specification_query(cluster.inventory.host(host))
     if script is None:
         return None
@@ -93,7 +98,7 @@ async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
 async def _read_hosts(
     cluster: Cluster, directories: Mapping[str, tuple[str, ...]]
 ) -> tuple[dict[str, tuple[HostFile, ...]], dict[str, str]]:
-    """Read each host's directories. Return the files by host, and the reason for each host that failed."""
+    """Read each host's directories. Return the files by host, and for each host that failed the reason."""
     files, failed = dict[str, tuple[HostFile, ...]](), dict[str, str]()
     results = await asyncio.gather(*(_read_host(cluster, host, paths) for host, paths in directories.items()))
     for host, result in zip(directories, results, strict=True):

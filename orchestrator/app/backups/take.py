@@ -1,6 +1,7 @@
 """The `backup` command: take a snapshot of the member with the highest revision.
 
-The snapshot is verified on its host, and again on the laptop.
+The snapshot is verified on its host and again on the laptop. There it waits in a spool, which is a private directory
+for temporary files, until it is stored.
 """
 
 from __future__ import annotations
@@ -49,10 +50,11 @@ class BackupResult:
     """The result of a backup.
 
     Attributes:
-        failed: The reason for each master that provided no snapshot.
+        path: The location of the stored backup.
+        failed: For each master that provided no snapshot, the reason.
         removed: The names of the old backups that were deleted.
-        comparison: How the masters' snapshots compare, if one was taken on every master.
-        secrets: The archive of the masters' files, if one was requested.
+        comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
+        secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
     """
 
     path: str
@@ -93,9 +95,10 @@ async def back_up(
 ) -> BackupResult:
     """Take and store a backup of the reachable member with the highest revision, even if there is no quorum.
 
-    With ``all_masters``, take a snapshot on every master, compare them, and store one of those that agree.
-    ``keep_count`` and ``keep_days`` decide which old backups are deleted afterwards. With ``with_secrets``, the
-    masters' files are stored next to the backup; if some of them are missing, no old backup is deleted.
+    With ``all_masters``, take a snapshot on every master, compare the snapshots, and store one of those that agree.
+    ``keep_count`` and ``keep_days`` decide which old backups are deleted afterwards. ``packing`` says how to compress
+    and encrypt the snapshot. With ``with_secrets``, the masters' configuration, certificates and keys are stored next
+    to the backup. If the files of any master are missing, no old backup is deleted.
 
     Raises RefusedError if no member responds, and OrchestratorError if none provides an intact snapshot.
     """
@@ -138,9 +141,10 @@ async def _store_snapshot(
 async def _take_snapshots(
     cluster: Cluster, observation: Observation, spool: Spool, parts: Mapping[str, str], *, every: bool
 ) -> tuple[list[_SpooledSnapshot], dict[str, str]]:
-    """Try the masters one at a time until one provides an intact snapshot, or try all of them with ``every``.
+    """Try the masters one at a time until one provides an intact snapshot. With ``every``, try all masters.
 
-    Return the snapshots, and the reason for each master that failed. Raises OrchestratorError if there is no snapshot.
+    ``parts`` has the name of each master's temporary file in the spool. Return the snapshots, and for each master that
+    failed the reason. Raises OrchestratorError if there is no snapshot.
     """
     run, snapshots, facts_by_host = new_run_id(cluster.clock), list[_SpooledSnapshot](), observation.facts_by_host
     failed = {host: f"no answer: {reason}" for host, reason in observation.reasons.items() if host in parts}
@@ -182,7 +186,10 @@ def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledS
 
 
 async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observation:
-    """Gather facts from the masters. An unreachable one does not prevent a backup. Raises LockedError during a run."""
+    """Gather facts from the masters. An unreachable master does not prevent a backup.
+
+    Raises LockedError if an unfinished run, such as a restore, has reserved a master.
+    """
     masters = {host.name for host in hosts}
     connected = masters & cluster.remotes.keys()
     cluster.reporter.note(f"checking {len(connected)} of {len(masters)} masters")

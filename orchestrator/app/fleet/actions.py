@@ -1,4 +1,4 @@
-"""Run one fleet action on one cluster, and summarize the outcome as one result.
+"""Run one action of the `fleet` command, such as `verify` or `backup`, on one cluster, and summarize the outcome.
 
 The task and the result are JSON, so that any process or machine can run the task.
 """
@@ -57,6 +57,7 @@ def execute_task(task_json: str) -> str:
 
 
 def _verify(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
+    """Verify the cluster's newest backup, and compare its sha256 with the one in the backup's metadata."""
     with _fetch_newest_backup(inventory, task.policy) as (source, backup):
         verification = verify_file(source, QuietReporter())
     lines = (f"{source.address}: {verification_lines(verification)[0][1]}", *verification.damages[:1])
@@ -70,6 +71,7 @@ def _verify(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
 
 
 def _rehearse(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
+    """Restore the cluster's newest backup into a temporary etcd, and compare its sha256 with the recorded one."""
     with _fetch_newest_backup(inventory, task.policy) as (source, backup):
         rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, QuietReporter())
     summary = f"{source.address}: {next(rehearsal_lines(rehearsal))[1]}"
@@ -119,7 +121,7 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
 def load_action(name: FleetAction) -> FleetHandler:
     """Return the function that implements an action.
 
-    This imports the modules that the action needs. Call it before forking, so that they are imported only once.
+    This imports the modules that the action needs. Call it before forking, so that the modules are imported only once.
     """
     if name == "verify":
         return _verify

@@ -31,9 +31,9 @@ def build_tasks(
 ) -> tuple[ClusterTask, ...]:
     """Return one task for each cluster.
 
-    ``etcd`` is the directory with etcd's binaries, for a rehearsal. If other machines run the tasks,
-    ``fleet_directory`` is the directory of the fleet file. Those machines keep their copy of it in another location,
-    so paths inside it are made relative.
+    ``etcd`` is the directory with etcd's binaries, which the `rehearse` action needs. If other machines run the tasks,
+    ``fleet_directory`` is the directory of the fleet file, which lists the clusters. Those machines keep their copy of
+    that directory in another location, so the paths of files inside the directory are made relative.
     """
 
     def task_path(name: str) -> str:
@@ -88,7 +88,10 @@ async def run_tasks(
     limit_s: float,
     reporter: Reporter,
 ) -> list[ClusterResult]:
-    """Run all tasks, at most ``jobs`` at a time. One cluster's failure becomes its result and stops no other task."""
+    """Run all tasks, at most ``jobs`` at a time, and each for at most ``limit_s`` seconds.
+
+    If a task fails, the failure becomes the result of its cluster, and the other tasks continue.
+    """
     slots, done = asyncio.Semaphore(jobs), 0
 
     async def run_one(task: ClusterTask) -> ClusterResult:
@@ -108,7 +111,7 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
     """Run one task and return its result. A timeout, a lost task or an invalid response becomes a failed result."""
     try:
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
-        # Never suggest to the operator a command that another machine has supplied.
+        # A command that another machine has supplied is not trusted, so it is never suggested to the operator.
         return result if executor.is_local else result.model_copy(update={"next": ""})
     except ValueError:
         error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
@@ -126,7 +129,10 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
 
 
 def default_job_count(action: FleetAction) -> int:
-    """Return how many clusters to process at once by default: one per CPU if the action reads snapshots."""
+    """Return how many clusters to process at once by default.
+
+    Actions that read snapshots get one job per CPU. The other actions mostly wait for SSH, so they may get more.
+    """
     cpu_count = os.cpu_count() or 1
     return cpu_count if action in ("verify", "rehearse") else max(cpu_count, CONCURRENT_SSH_CLUSTERS)
 

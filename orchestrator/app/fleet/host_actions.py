@@ -1,6 +1,6 @@
-"""The fleet actions that connect to a cluster's hosts.
+"""The actions of the `fleet` command that connect to a cluster's hosts.
 
-This module is imported only when one of them runs, because the SSH libraries are slow to load.
+This module is imported only when one of these actions runs, because the SSH libraries are slow to load.
 """
 
 from __future__ import annotations
@@ -56,6 +56,7 @@ async def _back_up(cluster: Cluster, policy: BackupPolicy) -> ClusterOutcome:
 
 
 async def _status(cluster: Cluster, policy: BackupPolicy) -> ClusterOutcome:
+    """Report an unfinished run, such as an interrupted restore, or else the age of the newest backup."""
     cluster.require_masters_connected()
     if state := await history.lookup_run(cluster, None):
         plan, now_s = await state.read_likely_plan(cluster), cluster.clock.time()
@@ -75,3 +76,4 @@ ACTIONS: Mapping[FleetAction, FleetHandler] = {
     "backup": _with_connection(_back_up),
     "status": _with_connection(_status),
 }
+"""The function that implements each action, by the action's name."""

@@ -1,4 +1,4 @@
-"""What all fleet actions share: the task, its outcome, and the search for a cluster's newest backup."""
+"""What all actions of the `fleet` command share: the task, its outcome, and the search for the newest backup."""
 
 from __future__ import annotations
 
@@ -24,8 +24,9 @@ class ClusterTask(Frozen):
 
     Attributes:
         inventory: The path of the cluster's inventory.
-        zone: The zone that a Dask worker must belong to in order to run the task.
-        etcd: The directory with etcd's binaries, for a rehearsal. If it is empty, they are looked up in the PATH.
+        policy: Where the cluster's backups are stored, and how new ones are taken.
+        zone: If set, only a Dask worker in this zone may run the task.
+        etcd: The directory with etcd's binaries, for the `rehearse` action. If empty, the PATH is searched.
     """
 
     action: FleetAction
@@ -41,7 +42,7 @@ class ClusterOutcome:
 
     Attributes:
         summary: The line to show for the cluster.
-        taken_at_s: When the backup that the action concerns was taken, if there is one.
+        taken_at_s: The Unix time of the backup that the action took or examined, if there is such a backup.
         error: The problem that the action found, if any.
     """
 
@@ -51,6 +52,7 @@ class ClusterOutcome:
 
 
 FleetHandler = Callable[[Inventory, ClusterTask], ClusterOutcome]
+"""A function that performs one action on one cluster."""
 
 
 async def find_newest_backup(

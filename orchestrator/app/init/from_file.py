@@ -22,7 +22,8 @@ from orchestrator.errors import UnreachableError, UsageError, suggest_external
 async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
     """Draft an inventory from another tool's file. Return the draft, and hints about settings that the file lacks.
 
-    For a kubeconfig, the hosts are the Nodes that its API server lists. Raises UsageError or UnreachableError.
+    ``name`` is the cluster's name, and may be empty. If the file is a kubeconfig, the hosts are the Nodes that its API
+    server lists. Raises UsageError or UnreachableError.
     """
     text, document, kind = read_and_detect_format(path)
     match kind:

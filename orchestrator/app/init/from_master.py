@@ -46,6 +46,7 @@ _SINGLE_MASTER_HINT = (
     "whether there are more masters: on a new disk, etcd forgets the others; if there are more, run init against "
     "another one, or pass a backup with --snapshot"
 )
+"""Printed after the label "unknown", like every entry of ``ClusterDiscovery.unknown``."""
 
 ConfirmHostKeys = Callable[[Mapping[str, str]], Awaitable[bool]]
 """A callback that shows the operator a host key fingerprint for each host, and returns whether they are accepted."""
@@ -65,8 +66,9 @@ class ClusterDiscovery:
 
     Attributes:
         draft: The draft of the inventory.
-        unreachable: The reason for each host of the draft that cannot be reached yet.
-        unknown: A description of each thing that could not be determined.
+        unreachable: For each host of the draft that cannot be reached yet, the reason.
+        unknown: What could not be determined. Each entry is printed after the label "unknown", so it starts with the
+            missing information, as in "the workers: cannot read the Nodes".
     """
 
     draft: Draft
@@ -91,8 +93,10 @@ async def discover_cluster(
 ) -> ClusterDiscovery:
     """Discover a cluster through one master, and then test the login on each of its hosts.
 
-    ``confirm`` is called for unknown host keys. Raises OrchestratorError if the first host is unreachable or is not a
-    master.
+    ``key`` is the path of a private SSH key, and ``name`` is the cluster's name. Both may be empty. If ``backup`` is
+    given, the members and Nodes come from it instead of the live etcd. ``confirm`` is called for unknown host keys.
+
+    Raises OrchestratorError if the host in ``login`` is unreachable or is not a master.
     """
     first = DraftHost(to_valid_name(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
@@ -128,7 +132,8 @@ async def discover_cluster(
 async def _connect(draft: Draft, confirm: ConfirmHostKeys, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
     """Connect to the hosts of a draft, and yield the cluster and the draft.
 
-    If some host keys are unknown, ask the operator once. If they are accepted, add them to the draft and reconnect.
+    If some host keys are unknown, ask the operator once. If the operator accepts the keys, add them to the draft and
+    reconnect.
     """
     async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
         new_keys = {
@@ -171,7 +176,10 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
 
 
 async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, ...], tuple[str, ...]]:
-    """Return the cluster's Nodes and no hints, or no Nodes and a hint for the operator if they cannot be read."""
+    """Return the cluster's Nodes and any hints for the operator.
+
+    If the Nodes cannot be read, return no Nodes and one hint for ``ClusterDiscovery.unknown``.
+    """
     try:
         return await read_live_nodes(cluster, facts), ()
     except ResponseError as error:

@@ -23,7 +23,11 @@ from orchestrator.errors import UnreachableError, suggest_command
 
 @dataclass(frozen=True, slots=True)
 class HostApiClient:
-    """A client for the API server on one host. The host sends the requests itself, with its own credentials."""
+    """A client for the API server on one host. The host sends the requests itself, with its own credentials.
+
+    Attributes:
+        door: The port, addresses and kubeconfig with which the host reaches its own API server.
+    """
 
     cluster: Cluster
     host: str
@@ -54,7 +58,8 @@ class HostApiClient:
 async def find_ready_api_server(cluster: Cluster) -> HostApiClient:
     """Return a client for the first host whose API server is ready.
 
-    Raises LockedError during a run, and UnreachableError if no API server is ready.
+    Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
+    server is ready.
     """
     # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
     declared = {host.name: host for host in cluster.inventory.hosts_to_stop}

@@ -29,7 +29,8 @@ def diff_stores(
 ) -> tuple[tuple[ResourceCost, ...], tuple[ChangedObject, ...]]:
     """Return the objects that differ and, with ``values``, their changed fields.
 
-    If ``keys`` cannot decrypt a changed object, compare again with the keys from ``fetch_keys``.
+    If the encryption keys in ``keys`` cannot decrypt a changed object, the comparison is repeated with the keys that
+    ``fetch_keys`` returns.
     """
     rows = compare_objects(before, after, keys)
     results = list(compare_fields(before, after, rows if values else (), keys, show_secrets=show_secrets))
@@ -39,7 +40,7 @@ def diff_stores(
 
 
 def compare_objects(before: ObjectStore, after: ObjectStore, keys: EncryptionKeys) -> tuple[ResourceCost, ...]:
-    """Return the objects that were created, changed or deleted between two snapshots, grouped into rows."""
+    """Return the objects that were created, changed or deleted between two snapshots, by resource and namespace."""
     indexer = _ChecksumIndexer(keys)
     before.read(indexer)
     comparison = KeyComparison(indexer.index, after.prefix.decode("utf-8", "replace"), 0, all_names=True)
@@ -50,7 +51,11 @@ def compare_objects(before: ObjectStore, after: ObjectStore, keys: EncryptionKey
 def compare_fields(
     old: ObjectStore, new: ObjectStore, rows: Iterable[ResourceCost], keys: EncryptionKeys, *, show_secrets: bool
 ) -> Iterator[tuple[ChangedObject, bool]]:
-    """Yield each changed object of ``rows`` with its differing fields, and whether a missing key made it unreadable."""
+    """Yield a pair for each changed object in ``rows``.
+
+    The first item is the object with the fields that differ. The second is whether the object was unreadable because
+    its encryption key is missing.
+    """
     changed = [
         ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
@@ -84,7 +89,7 @@ def _decode_selected(
 
 
 class _ObjectCollector:
-    """A snapshot consumer that collects the objects with the given keys."""
+    """A snapshot consumer that collects the objects with the given resource, namespace and name."""
 
     def __init__(self, prefix: bytes, keys: frozenset[ObjectKey]) -> None:
         self._prefix, self._keys = prefix, keys
@@ -97,7 +102,10 @@ class _ObjectCollector:
 
 
 def _checksum(user_key: bytes, pair: memoryview, keys: EncryptionKeys) -> int:
-    """Return a value's checksum, of the plaintext if possible: each write of an object has a different ciphertext."""
+    """Return the checksum of a value, after decrypting the value if possible.
+
+    Each write of an encrypted object yields a different ciphertext, even if the object has not changed.
+    """
     value = read_value(pair)
     if keys.keys and value.startswith(ENCRYPTED_PREFIX):
         with suppress(ObjectError):

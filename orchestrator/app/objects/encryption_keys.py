@@ -1,4 +1,7 @@
-"""Get the keys for objects that are encrypted at rest: from a file on the laptop, or from the masters."""
+"""Get the keys for objects that are encrypted at rest, either from a file on the laptop or from the masters.
+
+The ``cluster_context`` parameters take a context manager that connects to the cluster when it is entered.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,10 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
 
 
 async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
-    """Collect the keys of all API servers, whose configurations differ during a key rotation."""
+    """Collect the keys of all API servers, because their configurations differ during a key rotation.
+
+    If no key is found, return an empty key set that records the reason.
+    """
     hosts = {host.name for host in cluster.inventory.hosts_to_stop}
     observation = await cluster.observe(hosts & cluster.remotes.keys(), all_must_answer=False)
     key_sets, faults = list[EncryptionKeys](), [f"{name}: {reason}" for name, reason in observation.reasons.items()]
@@ -57,9 +63,9 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
 
 
 async def resolve_keys(cluster: Cluster, config: str | None) -> EncryptionKeys:
-    """Return the keys in the file ``config``, on the laptop or on a host, or the masters' keys if no file is given.
+    """Return the keys in the file ``config``, which may be on the laptop or on a host.
 
-    Raises UsageError.
+    If no file is given, return the masters' keys. Raises UsageError.
     """
     if not config:
         return await collect_master_keys(cluster)
@@ -68,9 +74,9 @@ async def resolve_keys(cluster: Cluster, config: str | None) -> EncryptionKeys:
 
 
 def load_configured_keys(config: str | None, cluster_context: AbstractAsyncContextManager[Cluster]) -> EncryptionKeys:
-    """Return the keys in the file ``config``, and connect to the cluster only if the file is on a host.
+    """Return the keys in the file ``config``, or an empty key set if no file is given.
 
-    Raises OrchestratorError.
+    This connects to the cluster only if the file is on a host. Raises OrchestratorError.
     """
     if not config:
         return NO_KEYS
@@ -95,7 +101,7 @@ def try_fetch_master_keys(cluster_context: AbstractAsyncContextManager[Cluster])
 
 
 def _connect_and_fetch(cluster_context: AbstractAsyncContextManager[Cluster], config: str | None) -> EncryptionKeys:
-    import asyncio  # commands on a local file start faster without it
+    import asyncio  # imported here, so that commands on a local file start faster
 
     async def fetch() -> EncryptionKeys:
         async with cluster_context as cluster:

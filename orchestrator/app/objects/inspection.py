@@ -14,7 +14,7 @@ from orchestrator.ports import Reporter
 
 
 def verify_file(source: ReadableSnapshot, reporter: Reporter) -> Verification:
-    """Verify a snapshot in two passes over the file, showing progress. Raises UsageError if it does not exist."""
+    """Verify a snapshot in two passes, showing progress. Raises UsageError if the file does not exist."""
     reporter.note(f"verifying {source.address}")
     with reading_progress(source.path, reporter, passes=2) as progress:
         return verify_snapshot(source.path, progress)
@@ -24,6 +24,9 @@ def inspect_file(
     source: ReadableSnapshot, reporter: Reporter, *, initial_cluster: str | None, token: str, bump: int | None
 ) -> Inspection:
     """Describe a snapshot and its contents.
+
+    With ``initial_cluster`` and ``token``, also predict the cluster id and the member ids after a restore. With
+    ``bump``, also predict the HashKV after a restore that raises the revision by that amount.
 
     Raises UsageError for invalid arguments, and SnapshotError (exit code 3) if the file is not intact.
     """

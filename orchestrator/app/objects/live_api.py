@@ -36,7 +36,7 @@ class LiveApi:
     async def send_batched(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
         """Send independent requests in batches, and return the responses in order.
 
-        If ``verb`` is given, such as "compared", report progress with it.
+        If ``verb`` is given, progress is reported with that word, as in "200 of 450 objects compared".
         """
         responses: list[ApiResponse] = []
         for start in range(0, len(requests), _BATCH_SIZE):
@@ -55,7 +55,7 @@ class LiveApi:
             self.reporter.note(f"{done:,} of {pluralize(total, 'object')} {verb}")
 
     async def list_all(self, path: str) -> list[Json]:
-        """List a collection page by page. If a request is refused, return the items that were read until then."""
+        """List a collection page by page. If a request is refused, return the items of the earlier pages."""
         items, token = list[Json](), ""
         while True:
             (response,) = await self.send_batched(
@@ -67,7 +67,7 @@ class LiveApi:
                 return items
 
     async def to_served_versions(self, values: ObjectsByKey) -> ObjectsByKey:
-        """Return the objects, each converted to an API version that the server serves."""
+        """Return the objects, each converted to an API version that the live cluster supports."""
         values = {key: convert_crd_to_v1(value) for key, value in values.items()}
         groups = await self._fetch_groups({api_group(value) for value in values.values()})
         return {key: to_served_version(value, groups.get(api_group(value))) for key, value in values.items()}
@@ -78,9 +78,10 @@ class LiveApi:
         return dict(zip(names, responses, strict=True))
 
     async def owner_uids(self, owners: Sequence[Owner]) -> dict[tuple[str, str], str]:
-        """Return the live UID of each owner that exists, keyed by its namespace and its UID in the snapshot.
+        """Return the live UID of each owner that exists. An owner is an object that an `ownerReferences` entry names.
 
-        Raises RefusedError if the API server does not say whether an owner exists.
+        The result is keyed by the owner's namespace and the UID that the owner has in the snapshot. Raises RefusedError
+        if the API server does not say whether an owner exists.
         """
         groups = await self._fetch_groups({owner.api_version.rpartition("/")[0] for owner in owners})
         served = [owner._replace(api_version=_served_version(owner.api_version, groups)) for owner in owners]
@@ -101,7 +102,7 @@ class LiveApi:
         }
 
     async def explain_rejection(self, item: RecoveryItem, response: ApiResponse) -> str:
-        """Explain why the API server rejected an item. If a webhook is down, name that webhook's configuration."""
+        """Explain why the API server rejected an object. If an admission webhook is down, name its configuration."""
         webhook = failed_webhook(response)
         if not webhook:
             return rejection_message(item, response)

@@ -33,8 +33,11 @@ class SnapshotObject:
     """A Kubernetes object that was decoded from a snapshot.
 
     Attributes:
+        key: The object's resource, namespace and name.
+        value: The object's content, as the API server would return it.
         unknown: The fields that could not be decoded because they come from a newer Kubernetes.
-        fault: The reason why the object could not be decoded at all. If it is set, ``value`` is empty.
+        fault: The reason why the object could not be decoded at all. If there is a fault, ``value`` is empty.
+        needs_key: Whether the fault is that none of the available encryption keys can decrypt the object.
     """
 
     key: ObjectKey
@@ -104,7 +107,10 @@ def _resolve_resource(store: ObjectStore, word: str, keys: EncryptionKeys) -> st
 
 
 def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> list[StoredObject]:
-    """Return the objects that match any query, sorted by key. Raises UsageError if a group of queries matches none."""
+    """Return the objects that match any query, sorted by key.
+
+    Raises UsageError if any group of queries matches no object.
+    """
     matches = sorted(store.find(*(query for group in query_groups for query in group)), key=lambda stored: stored.key)
     for group in query_groups:
         if not any(query.matches(stored.key) for stored in matches for query in group):
@@ -117,7 +123,7 @@ def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> li
 
 
 def with_namespace_object(store: ObjectStore, stored: list[StoredObject], namespace: str) -> list[StoredObject]:
-    """Add the Namespace object to the objects of a namespace, and sort them into the order of creation."""
+    """Return the objects of a namespace and the Namespace object itself, in the order in which to create them."""
     return sorted(
         (*store.find(ObjectQuery(NAMESPACES, "", namespace)), *stored), key=lambda entry: creation_sort_key(entry.key)
     )
@@ -145,7 +151,8 @@ def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets:
 def prepare_for_apply(objects: Iterable[SnapshotObject], *, is_named: bool) -> Iterator[SnapshotObject]:
     """Yield the objects in a form for `kubectl apply`, without the fields that the cluster has added.
 
-    Objects that the cluster would recreate by itself are skipped, unless the operator requested them by name.
+    Objects that the cluster would recreate by itself are skipped, unless ``is_named`` says that the operator requested
+    them by name.
     """
     objects = tuple(objects)
     skips = (

@@ -1,4 +1,7 @@
-"""The `recover` command: connect to an API server, plan a recovery, confirm it, and write the objects."""
+"""The `recover` command: connect to an API server, plan a recovery, confirm it, and write the objects.
+
+A recovery recreates selected objects from a snapshot through the API server. Unlike a restore, it stops nothing.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,8 @@ class RecoverySession:
     """A snapshot, and the API server that receives its objects.
 
     Attributes:
-        keys: The encryption keys, or the cluster from whose masters they are fetched when an object needs them.
+        keys: The encryption keys. If this is a cluster instead, the keys are fetched from its masters as soon as an
+            encrypted object is read.
     """
 
     api: ApiClient
@@ -42,7 +46,10 @@ class RecoverySession:
     async def recover(
         self, request: RecoveryRequest, confirm: Callable[[RecoveryPlan], Awaitable[None]] | None
     ) -> tuple[RecoveryPlan, RecoveryOutcome | None]:
-        """Plan the recovery, and write the objects unless ``confirm`` raises. Without ``confirm``, only plan."""
+        """Plan the recovery, call ``confirm``, and write the objects unless ``confirm`` raises an error.
+
+        If ``confirm`` is None or there is nothing to write, return the plan with None as the outcome.
+        """
         store = open_intact_store(self.snapshot.path, self.reporter, allow_unhashed="unhashed" in request.overrides)
         live = LiveApi(self.api, SystemClock(), self.reporter)
         recovery = await plan_recovery(live, RecoverySource(store, self._load_keys), request)
@@ -72,9 +79,9 @@ async def session_on_master(
 
 
 def manifest_export_error(recovery: RecoveryPlan) -> OrchestratorError | None:
-    """Return the error, if any, for a recovery that is only printed as manifests.
+    """Return the error to raise after the objects were printed as manifests (`-o yaml`), or None if there is none.
 
-    The exit code never suggests that objects were written.
+    The error's exit code never suggests that objects were written to the cluster.
     """
     unwritten = tuple(item for item in recovery.items if item.action not in WRITE_ACTIONS)
     return recovery_error(replace(recovery, items=unwritten, missing_dependencies={}), RecoveryOutcome({}), None)

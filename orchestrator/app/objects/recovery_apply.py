@@ -1,4 +1,7 @@
-"""Write the objects of a planned recovery to the cluster, and report those that could not be recovered."""
+"""Write the objects that `recover` has planned to the cluster, and report those that could not be recovered.
+
+An item is one object together with the action that is planned for it.
+"""
 
 from __future__ import annotations
 
@@ -46,16 +49,20 @@ async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutco
 
 @dataclass(slots=True)
 class _RecoveryWriter:
-    """The state of a recovery while its objects are being written."""
+    """The state of a recovery while its objects are being written.
+
+    Attributes:
+        total: The number of objects to write.
+        waits_for_webhook: Whether a request of the latest round failed because an admission webhook is down.
+    """
 
     live: LiveApi
     total: int
     waits_for_webhook: bool = False
     _written: int = 0
     _new_uids: dict[str, str] = field(default_factory=dict)  # maps a UID in the snapshot to the new live UID
-    _incomplete: dict[ObjectKey, RecoveryItem] = field(
-        default_factory=dict
-    )  # written, but lacking owners or field managers
+    # The objects that are written, but still lack their owner references or their `managedFields`.
+    _incomplete: dict[ObjectKey, RecoveryItem] = field(default_factory=dict)
     _failed: dict[ObjectKey, str] = field(default_factory=dict)
     _remarks: dict[ObjectKey, str] = field(default_factory=dict)
 
@@ -99,7 +106,7 @@ class _RecoveryWriter:
         return item if is_retryable(item, response) or failed_webhook(response) else None
 
     async def _fetch_if_identical(self, item: RecoveryItem) -> ApiResponse | None:
-        """Fetch an object that has appeared since planning. Return it only if it equals the one to be created."""
+        """Fetch an object that has appeared since planning. Return the response only if the object is as planned."""
         (response,) = await self.live.send_batched([get_object_request(item.key, item.value["apiVersion"])])
         return (
             response
@@ -108,14 +115,14 @@ class _RecoveryWriter:
         )
 
     def has_pending_patches(self) -> bool:
-        """Return whether a written object lacks field managers, or an owner that exists by now."""
+        """Return whether a written object still lacks its `managedFields`, or a reference to an owner that exists."""
         return any(self._can_patch(item) for item in self._incomplete.values())
 
     def _can_patch(self, item: RecoveryItem) -> bool:
         return bool(item.managed_fields) or any(owner["uid"] in self._new_uids for owner in item.pending_owners)
 
     async def _patch_metadata(self) -> None:
-        """Add to written objects their field managers, and references to owners that have been created since."""
+        """Patch the written objects: add their `managedFields`, and references to the owners created since then."""
         ready = [
             attach_created_owners(item, self._new_uids) for item in self._incomplete.values() if self._can_patch(item)
         ]

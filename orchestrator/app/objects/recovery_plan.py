@@ -1,4 +1,8 @@
-"""Plan a recovery by comparing a snapshot's objects with the live ones. This changes nothing in the cluster."""
+"""Plan what `recover` will do, by comparing a snapshot's objects with the live ones.
+
+The plan has one item for each object, which holds the object and the action to take. Planning changes nothing in the
+cluster.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +58,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 _NOT_FOUND = ApiResponse(404)
 _KUBE_SYSTEM = ObjectKey(NAMESPACES, "", "kube-system")
 _DRY_RUN_NAMESPACE = "default"
-"""The namespace that is used for the dry run of objects whose own namespace does not exist yet."""
+"""The namespace in which an object is tested with a dry run if its own namespace does not exist yet."""
 _NAMED_OBJECT_REMARKS = {
     RecoveryAction.FINISHED: "it had finished, and may run again",
     RecoveryAction.RECREATED_BY_CONTROLLER: "a controller manages it, and may replace it",
@@ -82,7 +86,7 @@ class _RecoveryPlanner:
     """The state of a recovery while it is being planned.
 
     Attributes:
-        stored: The snapshot's objects, converted to API versions that the server serves.
+        stored: The snapshot's objects, converted to API versions that the live cluster supports.
         responses: The API server's response to a GET of each object.
         absent_namespaces: The namespaces that do not exist in the live cluster yet.
     """
@@ -95,7 +99,7 @@ class _RecoveryPlanner:
     absent_namespaces: set[str] = field(default_factory=set)
 
     async def plan(self, selection: Selection) -> RecoveryPlan:
-        """Plan the recovery of the selected objects and of the namespaces and definitions that they need."""
+        """Plan the recovery of the selected objects, and of the namespaces and CRDs that those objects need."""
         selects_everything = not (self.request.resources or self.request.labels)
         whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.request.namespaces if selects_everything}
         parent_objects = await self.source.read_supporting(prerequisite_keys(selection.values))
@@ -135,7 +139,10 @@ class _RecoveryPlanner:
         return [item for item in items if item.action is RecoveryAction.CREATE or item.key in requested]
 
     async def _with_prerequisites(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        """Mark the token Secrets whose service account is gone, and the existing volume claims whose volume is gone."""
+        """Mark the items that depend on an object that neither exists nor will be recovered.
+
+        These are token Secrets whose service account is gone, and existing PersistentVolumeClaims whose volume is gone.
+        """
         planned = {item.key for item in items}
         needed: dict[ObjectKey, ObjectKey] = {}
         for item in items:
@@ -157,6 +164,7 @@ class _RecoveryPlanner:
         return [_mark_missing_dependency(item, gone[item.key]) if item.key in gone else item for item in items]
 
     async def _fetch_live(self, values: ObjectsByKey) -> None:
+        """Fetch the live counterpart of each object, and record both versions in ``stored`` and ``responses``."""
         self.stored |= await self.live.to_served_versions(values)
         keys = [key for key in values if key.namespace not in self.absent_namespaces]
         responses = await self.live.send_batched(
@@ -165,6 +173,7 @@ class _RecoveryPlanner:
         self.responses |= dict.fromkeys(values, _NOT_FOUND) | dict(zip(keys, responses, strict=True))
 
     async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
+        """Compare each object with its live counterpart, and return an item with the action to take."""
         await self._fetch_live(values)
         items = []
         for key in values:
@@ -179,6 +188,7 @@ class _RecoveryPlanner:
         return items
 
     def _with_owners(self, items: list[RecoveryItem], live_owners: Mapping[tuple[str, str], str]) -> list[RecoveryItem]:
+        """Return the items with owner references that fit the live cluster, and with dependents before owners."""
         uids_to_create = {item.snapshot_uid for item in items if item.action is RecoveryAction.CREATE}
         return order_dependents_first(
             with_owner_references(item, self.stored[item.key], self.responses[item.key], live_owners, uids_to_create)
@@ -186,7 +196,7 @@ class _RecoveryPlanner:
         )
 
     async def _with_volumes(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        """Add the changes to PersistentVolumes that bind recreated volume claims to their old data."""
+        """Add the changes to PersistentVolumes that are needed to bind each recreated PVC to its old data."""
         keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := requested_volume(item))}
         responses = await self.live.send_batched([get_object_request(key, "v1") for key in keys.values()])
         live_volumes, stored = dict(zip(keys, responses, strict=True)), await self.source.read_supporting(keys.values())
@@ -202,6 +212,7 @@ class _RecoveryPlanner:
         return planned
 
     async def _with_addresses(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        """Give each recreated Service its old IP addresses and node ports, unless another Service has taken them."""
         is_needed = any(item.key.resource == SERVICES and item.action is RecoveryAction.CREATE for item in items)
         address_holders = services_by_address(await self.live.list_all("/api/v1/services")) if is_needed else {}
         return [
@@ -214,8 +225,8 @@ class _RecoveryPlanner:
     async def _dry_run(self, items: Sequence[RecoveryItem]) -> tuple[list[RecoveryItem], dict[ObjectKey, str]]:
         """Test each write with a server-side dry run.
 
-        If the API server rejects a Service's address, the item is tried again without it. Return the amended items,
-        and the reason for each other rejection.
+        If the API server rejects a Service's address, the Service is tried again without that address. Return the
+        amended items, and for each object that was rejected for another cause, the reason.
         """
         new_definitions = {
             item.key.name for item in items if item.action is RecoveryAction.CREATE and item.key.resource == CRDS
@@ -252,7 +263,10 @@ class _RecoveryPlanner:
     async def _missing_dependencies(
         self, chosen: ObjectsByKey, planned: Collection[ObjectKey]
     ) -> dict[ObjectKey, ObjectKey]:
-        """Return the cluster-wide dependencies that only the snapshot has, each with a chosen object that needs it."""
+        """Return the cluster-wide objects that the chosen objects need, but that exist only in the snapshot.
+
+        Each missing object is mapped to one of the chosen objects that need it.
+        """
         needed = cluster_wide_dependencies(chosen, await self.source.read_all_supporting(CLUSTER_ROLE_BINDINGS))
         stored = await self.source.read_supporting(key for key in needed if key not in planned)
         await self._fetch_live(stored)
@@ -261,7 +275,7 @@ class _RecoveryPlanner:
         return {key: needed[key] for key in stored if self.responses[key].status == _NOT_FOUND.status}
 
     def _omitted_custom_resources(self, chosen: ObjectsByKey) -> tuple[str, ...]:
-        """Return the custom resources whose definition is chosen but whose objects in the snapshot are not."""
+        """Return the custom resources for which only the CRD is chosen, although the snapshot also has objects."""
         defined = {key.name for key in chosen if key.resource == CRDS} - {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 

@@ -1,4 +1,4 @@
-"""Select and decode the objects of a snapshot that a recovery needs."""
+"""Select and decode the objects that the `recover` command needs from a snapshot."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ class RecoveryRequest:
     Attributes:
         resources: The `RESOURCE[/NAME]` arguments. If there are none, all resources are selected.
         labels: A label selector.
-        replaces: Whether live objects that differ from the snapshot's are replaced.
-        empty_volumes: Whether a volume claim whose volume is gone may get an empty one.
+        replaces: Whether a live object is replaced if it differs from the object in the snapshot.
+        empty_volumes: Whether a PersistentVolumeClaim may get a new, empty volume if its old volume is gone.
         overrides: The names of the checks to override.
     """
 
@@ -61,9 +61,9 @@ class RecoverySource:
     """The snapshot from which objects are recovered.
 
     Attributes:
-        fetch_keys: Fetches the encryption keys. It is called only when an encrypted object is read.
-        unknown_fields: The paths of the fields that could not be decoded, for each object read so far.
-        encrypted: The objects read so far that were encrypted at rest.
+        fetch_keys: A function that fetches the encryption keys. It is called only when an encrypted object is read.
+        unknown_fields: For each object read so far, the paths of the fields that could not be decoded.
+        encrypted: Those of the objects read so far that were encrypted at rest.
     """
 
     store: ObjectStore
@@ -79,8 +79,8 @@ class RecoverySource:
     async def read_supporting(self, keys: Iterable[ObjectKey]) -> dict[ObjectKey, dict[str, Any]]:
         """Decode the given supporting objects, leaving out those that are absent or unreadable.
 
-        Supporting objects are those that others depend on: namespaces, custom resource definitions, volumes, classes
-        and cluster roles.
+        A supporting object is one that other objects depend on: a namespace, a custom resource definition, a volume, a
+        class such as a StorageClass, or a cluster role.
         """
         objects = await self._decode([self._supporting[key] for key in keys if key in self._supporting])
         return {decoded.key: decoded.value for decoded in objects if not decoded.fault}
@@ -122,6 +122,7 @@ class RecoverySource:
         return Selection(values, named, tuple(unreadable))
 
     async def _keys_for(self, stored: list[StoredObject]) -> EncryptionKeys:
+        """Return the encryption keys, fetching them on first need, and record which of the objects are encrypted."""
         encrypted = {entry.key for entry in stored if encryption_key(entry.value)}
         self.encrypted |= encrypted
         if encrypted and self._keys is None:
@@ -129,7 +130,7 @@ class RecoverySource:
         return self._keys or NO_KEYS
 
     async def _decode(self, stored: list[StoredObject]) -> list[reading.SnapshotObject]:
-        """Decode objects and record their unknown fields, except those in the status, which is never recovered."""
+        """Decode objects and record their unknown fields. Fields in `status` are ignored: it is never recovered."""
         objects = list(reading.decode_objects(stored, await self._keys_for(stored), secrets=True))
         for decoded in objects:
             if paths := tuple(path for path, _ in decoded.unknown if not path.startswith("status.")):

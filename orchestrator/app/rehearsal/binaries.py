@@ -1,4 +1,7 @@
-"""The etcd and kube-apiserver binaries for a rehearsal, which the operator gives as paths or as container images."""
+"""The etcd and kube-apiserver binaries for a rehearsal, which is a test restore into a temporary etcd.
+
+The operator specifies the binaries as paths or as container images.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +28,9 @@ class RehearsalBinaries:
     Attributes:
         etcd: The directory with etcd's binaries.
         api_server: The kube-apiserver binary.
-        images: The container images to extract binaries from.
-        encryption: The location of the masters' encryption configuration.
-        api: Whether an API server is required even if no binary is specified for it.
+        images: The container images from which binaries are extracted.
+        encryption: The location of the masters' encryption configuration, or an empty string.
+        api: Whether the operator has asked for an API server with `--api`.
     """
 
     etcd: Path | None
@@ -43,9 +46,9 @@ class RehearsalBinaries:
 
     @contextmanager
     def extract_images(self, reporter: Reporter) -> Iterator[RehearsalBinaries]:
-        """Extract the binaries from the images into a temporary directory, and yield a copy that refers to them.
+        """Extract the binaries from the images into a temporary directory.
 
-        Raises UsageError.
+        Yield a copy of this object that refers to the extracted binaries. Raises UsageError.
         """
         if not self.images:
             yield self
@@ -61,7 +64,7 @@ class RehearsalBinaries:
     def files_to_upload(self) -> dict[str, Path]:
         """Return the files to upload to a host, keyed by their names on that host.
 
-        They need not be executable on the laptop. Raises UsageError if one is missing.
+        The files need not be executable on the laptop. Raises UsageError if a file is missing.
         """
         files = {API_SERVER_BINARY: self.api_server} if self.api_server else {}
         if self.api_server and not self.api_server.is_file():

@@ -1,6 +1,6 @@
 """The `rehearse` command: restore a snapshot into a temporary etcd on the laptop, and verify what it serves.
 
-Optionally, a temporary API server lists every object to show that it can be decrypted and decoded.
+Optionally, a temporary API server lists every object, which shows that the objects can be decrypted and decoded.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _POLL_S = 0.05
 def rehearse_with_binaries(
     source: ReadableSnapshot, programs: RehearsalBinaries, keys: Path | None, reporter: Reporter
 ) -> Rehearsal:
-    """Rehearse on the laptop with the binaries that the operator chose. ``keys`` is an encryption configuration."""
+    """Rehearse on the laptop with the chosen binaries. ``keys`` is the path of an encryption configuration."""
     with programs.extract_images(reporter) as unpacked:
         api = find_api_server(unpacked.api_server, keys, required=unpacked.needs_api)
         return rehearse(source, unpacked.etcd, reporter, api)
@@ -59,10 +59,11 @@ def rehearse(
 ) -> Rehearsal:
     """Restore a snapshot, start etcd on it, and compare etcd's HashKV with the file's.
 
-    With ``api``, an API server then lists all objects. No files or processes are left behind.
+    ``etcd`` is the directory with etcd's binaries, or None to search the PATH. With ``api``, an API server then lists
+    all objects. No files or processes are left behind.
 
-    Raises UsageError if etcd or disk space is lacking, SnapshotError if the file is damaged, and OrchestratorError if
-    etcd rejects the snapshot.
+    Raises UsageError if etcd is not found or the disk is too full. Raises SnapshotError if the file is damaged, and
+    OrchestratorError if etcd rejects the snapshot.
     """
     binaries = find_etcd_binaries(etcd)
     reporter.note(f"reading {source.address}")
@@ -125,7 +126,8 @@ def _list_resource(api: TemporaryApiServer, resource: str, path: str) -> Resourc
 def _hash_kv(member: TemporaryEtcd) -> HashKv | None:
     """Return the member's HashKV, or None if it does not respond yet.
 
-    The current revision is the snapshot's, because nothing writes to this member.
+    The hash is taken at the current revision. That is still the snapshot's revision, because nothing writes to this
+    member.
     """
     try:
         return parse_hash_kv(member.query_peer("/members/hashkv", '{"revision": 0}'))
@@ -136,8 +138,8 @@ def _hash_kv(member: TemporaryEtcd) -> HashKv | None:
 def _wait_for(poll: Callable[[], T | None], member: TemporaryEtcd, timeout_s: float, client: str = "") -> T:
     """Call ``poll`` until it returns a value, and return that value.
 
-    ``client`` names the process to wait for if that is not etcd itself. Raises OrchestratorError with the process's
-    last output if it exits or the timeout expires.
+    ``client`` names the awaited process, unless that process is etcd itself. Raises OrchestratorError if the process
+    exits or the timeout expires. The error includes the last line of the process's output.
     """
     name, last_output = client or "etcd", partial(member.last_log_line, client)
     deadline_s = time.monotonic() + timeout_s

@@ -1,8 +1,11 @@
 """The `rehearse --on HOST` command: restore a snapshot into a temporary etcd on a host, and verify what it serves.
 
-All rehearsals on a host share one directory and count as attempts of one run. Each attempt therefore fences (locks
-out) the earlier ones, and deletes their leftovers. Once a rehearsal has started, it does not depend on the laptop: it
-ends within its time limit and deletes the uploaded files.
+A host keeps the files of each run, such as a restore, in one directory, and lets only the newest attempt (process) work
+on that run. All rehearsals on a host count as attempts of the same run. Each rehearsal therefore locks out the earlier
+ones, and deletes their leftovers.
+
+Once a rehearsal has started, it does not depend on the laptop: it ends within its time limit and deletes the uploaded
+files.
 """
 
 from __future__ import annotations
@@ -43,8 +46,9 @@ REHEARSAL_RUN, PREPARE_STEP, SERVE_STEP, REMOVE_STEP = (
     "rehearse.serve",
     "rehearse.remove",
 )
+"""The id of the run that all rehearsals share, and the names of its three steps."""
 _SETTLE_S = 60.0
-"""How long to wait for an earlier rehearsal. An abandoned one ends by itself, within this time if it is small."""
+"""How long to wait for an earlier rehearsal. An abandoned rehearsal of a small snapshot ends within this time."""
 
 
 async def rehearse_on_host(
@@ -93,7 +97,8 @@ async def rehearse_on_host(
 def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] | None) -> ScriptValues:
     """Return the script values for starting an API server and listing the objects.
 
-    Raises UsageError if objects are encrypted and there is no encryption configuration.
+    ``encryption`` is the path of an encryption configuration on the host. Raises UsageError if objects are encrypted
+    and that path is empty.
     """
     if not encryption:
         api_rehearsal.refuse_encrypted(contents)
@@ -107,7 +112,7 @@ def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] 
 async def _prepare(
     workdir: _RemoteWorkdir, facts: SnapshotFacts, host_values: ScriptValues, binaries: RehearsalBinaries
 ) -> None:
-    """Upload the binaries, and have the host check them and its free disk space and memory.
+    """Upload the binaries. The host then checks the binaries, its free disk space and its free memory.
 
     Raises OrchestratorError.
     """
@@ -182,7 +187,7 @@ async def _connect_host(cluster: Cluster, host: str) -> Remote:
 async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiServerFacts]:
     """Return the script values that locate the host's own etcd and API server, and the facts of that API server.
 
-    The values are empty for a component that the host lacks. Raises LockedError if a run holds the host.
+    A value is empty if the host lacks that component. Raises LockedError if an unfinished run has reserved the host.
     """
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
         return {}, ApiServerFacts(is_installed=False)
@@ -198,7 +203,7 @@ async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiS
 
 
 async def _start_attempt(remote: Remote) -> str:
-    """Fence any earlier rehearsal, and return the name of the new attempt.
+    """Lock out any earlier rehearsal, and return the name of the new attempt.
 
     Raises LockedError or OrchestratorError.
     """

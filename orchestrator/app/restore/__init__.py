@@ -1,1 +1,1 @@
-"""Plan restores, joins and put-backs, and the runs that undo them."""
+"""Build the plans for `restore`, `join` and `put-back`, and for the commands that undo them."""

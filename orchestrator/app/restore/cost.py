@@ -49,7 +49,15 @@ class DetailedCost:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotScan:
-    """Everything that was collected in one pass over a snapshot file."""
+    """Everything that was collected in one pass over a snapshot file.
+
+    Attributes:
+        facts: The properties of the file, such as its revision, sha256 and members.
+        contents: A summary of the Kubernetes objects in the snapshot.
+        index: The index of the snapshot's keys that is compared with the live keys.
+        keys: The snapshot's keyspace, from which the HashKV after a revision bump is predicted.
+        nodes: The address of each Node, by name.
+    """
 
     facts: SnapshotFacts
     contents: Contents
@@ -81,7 +89,7 @@ async def compute_cost(
     """
     contents, member = scan.contents, newest_serving_member(facts_by_host)
     now_s = cluster.clock.time()
-    # A cluster that is down has accepted no writes since its last one, so the lost period ends there.
+    # If the cluster is down, the lost period ends at its last write instead of at the current time.
     end_s = now_s if member else last_database_write(facts_by_host)[0] or now_s
     cost = Cost(
         snapshot_clock_utc=contents.newest_renewal_utc,

@@ -22,7 +22,12 @@ async def diagnose_cluster(
     *,
     compare_data: bool,
 ) -> tuple[checking.PreflightResult, Diagnosis]:
-    """Check the cluster, and the snapshot if there is one. An unreachable master is a finding, not an error."""
+    """Check the cluster, and the snapshot if there is one. An unreachable master is a finding, not an error.
+
+    ``take_over`` is the id of an unfinished run that a restore would replace, or is empty. ``identity`` is the key file
+    that decrypts the snapshot, and is only repeated in the suggested command. With ``compare_data``, the members' data
+    is compared even if the databases are large.
+    """
     facts, metadata, nodes, plan_options = None, b"", None, []
     if snapshot:  # without a snapshot, `check` starts faster by not importing the planner
         from orchestrator.app.restore.cost import scan_snapshot

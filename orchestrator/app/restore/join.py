@@ -29,7 +29,7 @@ _RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out"
 async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd: Path | None = None) -> Plan:
     """Plan the join of ``host``, without changing anything.
 
-    ``etcd`` is a binary to upload. Raises OrchestratorError if a check blocks or the host is unreachable.
+    ``etcd`` is a local etcd binary to upload. Raises OrchestratorError if a check blocks or the host is unreachable.
     """
     tool = describe_tool(etcd) if etcd else None
     cluster = await _restrict_to_participants(cluster, host)
@@ -94,14 +94,17 @@ def _require_etcd_config(cluster: Cluster, facts: HostFacts, others: tuple[str, 
 
 
 async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:
-    """Show the result that the vendor's agent reported for the join, as a supplement to our own proof."""
+    """Show the result that the distribution's agent, such as Kublr's, reported for the join.
+
+    This is only for information: the join has already verified the new member without the agent.
+    """
     if not cluster.distro.aided:
         return
     (data,) = (fact.data for fact in plan.facts if fact.host == host)
     try:
         result = await read_text(cluster.remotes[host], f"{data}/command-result")
     except HostReadError:
-        result = ""  # the proof does not depend on the agent's result
+        result = ""  # the join was verified without the agent's result
     cluster.reporter.note(f"{host}: the pod reported: {printable(result) or 'nothing'}")
 
 

@@ -40,10 +40,10 @@ from orchestrator.etcd.details import predict_bump
 
 @dataclass(frozen=True, slots=True)
 class PlanWithCost:
-    """A restore plan together with its detailed cost.
+    """A restore plan together with its detailed cost, which is the data that the restore will lose.
 
     Attributes:
-        rows: The cost by resource and namespace, with the requested object names. It is shown but not saved.
+        rows: The affected objects by resource and namespace. The rows are shown, but are not saved with the plan.
     """
 
     plan: Plan
@@ -63,7 +63,11 @@ async def make_plan(
 ) -> PlanWithCost:
     """Check the cluster and build the plan of a restore.
 
-    ``take_over`` names an unfinished run that this restore replaces. Raises OrchestratorError if no plan can be made.
+    ``strategy`` is "aided" (the distribution's agent restores the data), "manual" (etcd's own tool does), or empty for
+    the default. ``tool`` is a local etcdutl binary to upload. With ``every_name``, the result names every affected
+    object. ``take_over`` is the id of an unfinished run that this restore replaces.
+
+    Raises OrchestratorError if no plan can be made.
     """
     strategy_name = resolve_strategy(cluster, strategy)
     uploaded_tool = describe_tool(tool) if tool else None
@@ -76,7 +80,7 @@ async def make_plan(
     await refuse_open_run(cluster, preflight.observation, take_over)
     options = selection_options(cluster.inventory, source.address, overrides, take_over)
     refuse_blocked(preflight.findings, options, strategy_options(strategy_name if strategy else "", uploaded_tool))
-    # A master that is left out may have responded, but its data must not count toward the cost.
+    # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     relay, costing = await asyncio.gather(
         discover_relay_links(cluster, masters), compute_cost(cluster, scan, masters, every_name=every_name)
@@ -97,7 +101,7 @@ def selection_options(inventory: Inventory, snapshot: str, overrides: Iterable[s
 
 
 def strategy_options(strategy: str, tool: ToolFile | None) -> list[str]:
-    """Return the command-line options that select this strategy and tool for `plan` or `restore`."""
+    """Return the command-line options that select this strategy and etcdutl binary for `plan` or `restore`."""
     return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
 
 

@@ -1,4 +1,7 @@
-"""The `put-back` command and its undo: restore the masters' files from an archive of `backup --with-secrets`."""
+"""The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`.
+
+This module also plans how to undo a put-back.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ _RUNNING_STATES = ("active", "activating", "reloading")
 
 @dataclass(frozen=True, slots=True)
 class PutBackPlan:
-    """The plan of a put-back, and the differences that it is based on.
+    """The plan of a put-back, and the comparison from which the plan was made.
 
     Attributes:
         plan: The plan, or None if no file differs.
@@ -55,8 +58,8 @@ class PutBackPlan:
 async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) -> PutBackPlan:
     """Plan to write the archived files that are missing or different on the masters, without changing anything.
 
-    Raises RefusedError if the archive is from another cluster, or if the control plane is running on a host whose
-    files would change.
+    ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, or if the
+    control plane is running on a host whose files would change.
     """
     archive = await open_archive(address, cluster)
     if archive.about.cluster != cluster.inventory.cluster:
@@ -80,9 +83,9 @@ async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) ->
 async def _compare_hosts(
     cluster: Cluster, archive: Archive, facts_by_host: Mapping[str, HostFacts]
 ) -> tuple[dict[str, dict[str, FileState]], dict[str, HostFileSet]]:
-    """Compare the hosts with the archive. Return the state of each path, and the change for each host that needs one.
+    """Compare the hosts with the archive.
 
-    Raises RefusedError.
+    Return the state of each path by host, and the files to write on each host that differs. Raises RefusedError.
     """
     hosts = [host for host in cluster.inventory.hosts_to_stop if host.name in archive.files]
     host_states = await asyncio.gather(*(_read_host_state(cluster, host, archive.files[host.name]) for host in hosts))
@@ -121,7 +124,7 @@ def _require_same_cluster(host: Host, archive: Archive, state: HostPaths) -> Non
 
 
 def _require_ready_host(cluster: Cluster, host: Host, facts: HostFacts, state: HostPaths) -> None:
-    """Raise RefusedError if the files would make the host start an empty cluster, or if it lacks a user or group."""
+    """Raise RefusedError if writing the files could start an empty etcd, or if the host lacks a user or group."""
     _require_stopped(cluster, host, facts)
     if state.missing_owners:
         raise RefusedError(f"{host.name} has no {' and no '.join(state.missing_owners)}: install the packages first")
@@ -139,7 +142,7 @@ def _require_stopped(cluster: Cluster, host: Host, facts: HostFacts) -> None:
 def control_plane_units(cluster: Cluster, host: Host) -> tuple[str, ...]:
     """Return the systemd units that start the control plane on a host.
 
-    The container runtime is not among them: it may keep running, because it starts nothing without these units.
+    The container runtime is not included. It may keep running, because it starts nothing without these units.
     """
     runtimes = (host.units.runtime_socket, f"{host.units.runtime}.service")
     return tuple(unit for unit in managed_units(cluster.distro, host) if unit not in runtimes)
@@ -154,9 +157,10 @@ def _describe_change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], 
 async def plan_undo_put_back(
     cluster: Cluster, kind: str, undone: Plan, facts_by_host: Mapping[str, HostFacts], run: str
 ) -> Plan:
-    """Plan the undo of a put-back: restore the files that it replaced or, for `finish`, delete their saved copies.
+    """Plan the command ``kind`` for the put-back whose plan is ``undone``. ``run`` is the id of the new run.
 
-    Raises RefusedError.
+    `abort` and `rollback` restore the files that the put-back replaced, and `finish` deletes the saved copies of those
+    files. Raises RefusedError.
     """
     units = {host.name: control_plane_units(cluster, host) for host in cluster.inventory.hosts_to_stop}
     undo = PutBackUndoPlanner(cluster.inventory, units, undone.run, run, laptop_name())
@@ -175,6 +179,7 @@ async def plan_undo_put_back(
 
 
 async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
+    """Raise RefusedError if `finish` has already deleted the old files that the run saved on this host."""
     script = query_script("observe/is_finished.sh", {"state": host.paths.state, "run": run})
     if (await cluster.query(host.name, script)).exit_code == 0:
         raise RefusedError(

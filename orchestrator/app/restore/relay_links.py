@@ -13,9 +13,10 @@ from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer
 
 
 async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
-    """Query each master for its transfer tools, and for the host keys that the other masters present to it.
+    """Return the links over which one master can send a file to another.
 
-    A master that does not respond will not forward files, but it does not prevent a plan.
+    Each master is queried for its transfer tools, and for the SSH host keys that it sees on the other masters. If a
+    master does not respond, it will not forward files, but planning continues.
     """
     cluster.reporter.note("checking connections between masters")
     masters = cluster.inventory.masters

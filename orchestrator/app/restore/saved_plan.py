@@ -1,4 +1,4 @@
-"""Save a plan to a file, read it back, and refuse to run it if it is stale."""
+"""Save a plan to a file, read it back, and refuse to run it if the cluster has changed since it was made."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from orchestrator.frozen import canonical_json
 async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
     """Check that a saved plan is still valid for the cluster.
 
-    Raises NotConfirmedError if the plan was already used or a fact that it depends on has changed, and RefusedError if
-    a check blocks.
+    Raises NotConfirmedError if the plan was already used, or if it depends on a fact that has changed. Raises
+    RefusedError if a check blocks.
     """
     if not plan.can_run:
         raise NotConfirmedError(
@@ -76,9 +76,10 @@ def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterF
 
 
 def _comparable_inventory(plan: Plan) -> str:
-    """Return the plan's inventory as canonical JSON, without the fields that may differ between laptops or probes.
+    """Return the plan's inventory as canonical JSON, without the fields that may vary although nothing has changed.
 
-    These are the paths on the laptop, and the Node name and kubeconfig that each host reports.
+    The paths of SSH files differ between laptops. The Node name and the kubeconfig are discovered on each host, and may
+    differ between two queries.
     """
     varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(

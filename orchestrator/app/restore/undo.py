@@ -1,6 +1,10 @@
 """The commands that undo or close a run: `abort`, `rollback`, `finish` and `unlock`.
 
-Each of them is called an undo here. An undo is a run with its own plan, which is shown before it is executed.
+A run is the execution of one plan, such as a restore. Until it is complete, it has a claim on each master: a file that
+keeps other runs out.
+
+Each of the four commands is called an undo here. An undo is itself a run, and its plan is shown before it is executed.
+It first fences its target run, which means that the hosts start no further step of that run.
 """
 
 from __future__ import annotations
@@ -54,7 +58,7 @@ _PLANNERS: dict[UndoKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
 }
 _REVERSIBLE, _FINISHABLE = ("restore", "put-back"), ("restore", "rollback", "abort", "join", "put-back")
 _APPLIES_TO: dict[UndoKind, tuple[str, ...]] = {"abort": _REVERSIBLE, "rollback": _REVERSIBLE, "finish": _FINISHABLE}
-"""The kinds of run that each undo applies to. `unlock` is not listed, because it applies to every kind."""
+"""The kinds of run to which each undo applies. `unlock` is not listed, because it applies to every kind."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +67,9 @@ class PlannedUndo:
 
     Attributes:
         plan: The plan of the undo itself.
-        target: The run to undo, in the state that it had when the undo was planned.
-        other_runs: The other runs whose files a `finish` also deletes.
+        kind: The command that the operator typed.
+        target: The run to undo, as it was when the undo was planned.
+        other_runs: For `finish`, the ids of the other runs whose files are deleted too.
     """
 
     plan: Plan
@@ -79,8 +84,8 @@ async def plan_undo(
 ) -> PlannedUndo:
     """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
-    Without ``run``, the target is the run that holds the masters. If there is none, `rollback` and `finish` choose the
-    newest run that they apply to.
+    Without ``run``, the target is the run that has claimed the masters. If there is no such run, `rollback` and
+    `finish` choose the newest run to which they apply.
     """
     history = await read_history(cluster) if kind in ("rollback", "finish") else RunHistory()
     runs = history.runs
@@ -102,7 +107,7 @@ async def plan_undo(
 
 
 def _refuse_ambiguous_choice(kind: UndoKind, history: RunHistory, candidate: PastRun | None) -> None:
-    """Raise RefusedError if an unreadable run is newer than the one that the command would choose."""
+    """Raise RefusedError if a run with an unreadable plan is newer than ``candidate``, the run to be chosen."""
     for run, reason in history.unreadable.items():
         if candidate is None or run > candidate.plan.run:
             raise RefusedError(
@@ -111,9 +116,9 @@ def _refuse_ambiguous_choice(kind: UndoKind, history: RunHistory, candidate: Pas
 
 
 def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
-    """Follow the chain of runs that undid or took over ``run``, and return the last one.
+    """Return the last run in the chain that starts with ``run``. Each run in it undid or replaced the previous one.
 
-    Finishing that last run deletes the files of the whole chain.
+    `finish` on that last run deletes the files of the whole chain.
     """
     for past in reversed(runs):  # oldest first, so each run comes before the run that undid it
         if past.plan.run == run and past.undone_by:
@@ -130,12 +135,13 @@ async def _plan_undo(
     *,
     sweeps: bool = False,
 ) -> PlannedUndo:
+    """Plan the undo of one run. With ``sweeps``, `finish` also deletes the files of earlier aborts and rollbacks."""
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     undone = loaded.plan
     _require_applicable(kind, loaded)
     facts_by_host = await _observe_hosts(loaded.cluster, undone.kind)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
-    if kind != "unlock":  # two competing runs may each hold some masters, and either may be unlocked
+    if kind != "unlock":  # two competing runs may each have claimed some masters, and either run may be unlocked
         _refuse_other_claims(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
     other_runs = runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind == "finish" else ()
@@ -162,7 +168,7 @@ def _require_applicable(kind: UndoKind, loaded: LoadedRun) -> None:
 
 
 def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun) -> Plan:
-    """Return the plan with these findings. Raises RefusedError if one blocks."""
+    """Return the plan with these findings. Raises RefusedError if a finding is a blocker."""
     try:
         refuse_blocked(findings)
     except RefusedError as error:  # do not suggest `check`, which does not run the rollback's checks
@@ -172,7 +178,10 @@ def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun)
 
 
 async def execute_undo(undo: PlannedUndo, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
-    """Fence the target run, check that the plan is still valid, and execute it. Raises OrchestratorError."""
+    """Fence the target run, check that the undo's plan is still valid, and execute that plan.
+
+    ``answers`` are the command-line flags that answer prompts in advance. Raises OrchestratorError.
+    """
     plan = await fence_and_replan(undo)
     return await run_plan(undo.target.cluster, plan, answers=answers)
 
@@ -180,8 +189,8 @@ async def execute_undo(undo: PlannedUndo, *, answers: frozenset[str] = frozenset
 async def fence_and_replan(undo: PlannedUndo) -> Plan:
     """Fence the target run, so that none of its steps can start any more, and return the plan of the undo.
 
-    Raises NotConfirmedError if the run has progressed so that the confirmed plan is out of date, and OrchestratorError
-    for other failures.
+    Raises NotConfirmedError if the target run has progressed since the operator confirmed the undo, and the undo would
+    therefore need other steps. Raises OrchestratorError for other failures.
     """
     await _fence(undo)
     loaded, run = undo.target, undo.target.plan.run
@@ -195,14 +204,14 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
 async def _observe_hosts(cluster: Cluster, kind: str) -> dict[str, HostFacts]:
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     observation = await cluster.observe()
-    if kind == "put-back":  # faults in the masters' configuration are expected, because put-back writes it
+    if kind == "put-back":  # the masters' configuration is expected to be faulty, or it would not be put back
         return observation.facts_by_host
     refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
     return observation.facts_by_host
 
 
 def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
-    """Raise LockedError if another run holds a master."""
+    """Raise LockedError if another run has claimed a master."""
     for name in (host.name for host in loaded.cluster.inventory.masters):
         facts = facts_by_host[name]
         if facts.markers.claim and facts.markers.claim.run != loaded.plan.run:
@@ -264,10 +273,10 @@ def _require_same_volumes(plan: Plan, facts_by_host: Mapping[str, HostFacts]) ->
 
 
 async def _fence(undo: PlannedUndo) -> None:
-    """Wait until no action of the run is executing on any reachable host, and prevent further ones from starting.
+    """Wait until no step of the target run is executing on any reachable host, and keep further steps from starting.
 
-    Unreachable workers are ignored: the laptop that executes the run is fenced on the masters, and stops for that
-    reason.
+    Unreachable workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
+    sends nothing more to the workers either.
     """
     if undo.kind == "finish":
         return

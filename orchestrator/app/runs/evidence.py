@@ -1,6 +1,7 @@
 """Collect evidence for the report after a restore: what each member contains, and how many objects there are.
 
-This changes nothing on the hosts.
+The evidence supplements the proof, which is the restore's own verification that every member has the snapshot's data.
+Collecting it changes nothing on the hosts.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from orchestrator.etcd.members import ResponseError
 
 
 async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
-    """Collect the evidence for a proven restore. Return None for any other kind of plan.
+    """Collect the evidence for a restore that has passed its proof. Return None for any other kind of plan.
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
     """
@@ -70,7 +71,7 @@ async def _query_member(
 async def _with_object_counts(
     cluster: Cluster, evidence: Evidence, facts_by_host: Mapping[str, HostFacts], cost: Cost
 ) -> Evidence:
-    """Add to the evidence the object counts, and the stale objects that nothing has renewed since the restore."""
+    """Return the evidence with the object counts, and with the objects that have not been renewed since the restore."""
     member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
         return evidence.model_copy(update={"missing": ("no member answers clients: objects not counted",)})

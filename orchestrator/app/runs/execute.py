@@ -1,6 +1,8 @@
 """Execute a plan, for commands such as `restore`, `apply`, `resume` and `restart-workers`.
 
-Each execution is an attempt. A run needs several attempts if it is interrupted and resumed.
+A run is the execution of one plan, and an attempt is one process that works on a run. A run needs several attempts if
+it is interrupted and resumed. Each attempt logs its events in the journal, a file on the laptop. It also sends
+heartbeats to the masters, so that other laptops do not take the run over.
 """
 
 from __future__ import annotations
@@ -58,8 +60,9 @@ class CompletedRun:
     Attributes:
         total_s: The duration of the whole command, including the collection of ``evidence`` and ``served``.
         evidence: What the members contain after a restore.
-        served: What the API servers serve after a restore.
-        error: Set if the run stays open because workers did not become Ready, or if the API servers are not proven.
+        served: The result of checking that the API servers serve the restored data.
+        error: The error to raise after the result is printed. It is set if workers did not become Ready, if the API
+            servers failed their check, or if pods still have watches from before the restore.
         report: The path of the HTML report.
     """
 
@@ -104,11 +107,11 @@ class AttemptOptions(TypedDict, total=False):
 
     Attributes:
         attempt: The number of the attempt, starting at 1.
-        snapshot: A local copy of the snapshot.
+        snapshot: The path of a local copy of the snapshot.
         answers: The command-line flags with which the operator has confirmed pauses and hooks in advance.
         limit: The maximum upload rate of the laptop, as given to `--limit-rate`.
         past: The events of earlier attempts, as the hosts report them.
-        stored: The plan as it is stored on the hosts, if this attempt's plan differs from it.
+        stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
     """
 
     attempt: int
@@ -168,7 +171,7 @@ async def _run_attempt(
 
 
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
-    """Make the reported outage start when an earlier attempt stopped the first service."""
+    """If an earlier attempt stopped services, make the reported outage start when it stopped the first one."""
     if earlier := find_outage(coordinator.plan, events):
         clock_offset_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
         result.stopped_at_s, result.paused_s = earlier.began_s - clock_offset_s, earlier.paused_s
@@ -202,6 +205,10 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
 
 
 async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
+    """Execute the plan, record the end of the attempt, and then check what the cluster serves.
+
+    If etcd has passed its verification and only workers failed, the error is returned in the result instead of raised.
+    """
     try:
         result = await run_coordinator(cluster, coordinator)
     except _ImmediateExitError:
@@ -217,7 +224,7 @@ async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journa
 
 
 async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResult:
-    """Run the coordinator, and record in its result or its error which components are still down."""
+    """Execute the plan with the coordinator, and record in the result or the error which components are still down."""
     plan, already_down = coordinator.plan, await down_before_run(cluster, coordinator.plan)
     already_down = {**already_down, **dict.fromkeys(cluster.late, (Component.UNKNOWN,))}
     try:
@@ -231,7 +238,7 @@ async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResu
                 text, suggest_command("resume"), signal_number=cluster.stop.signal_number
             ) from None
     except OrchestratorError as error:
-        # Without step records, or if another run holds the lock, only the hosts know what is down.
+        # If no step is recorded, or if another run has taken over, only the hosts know what is down.
         if coordinator.records and not isinstance(error, LockedError):
             error.down = coordinator.result.down = still_down(plan, coordinator.records, already_down)
         raise
@@ -244,14 +251,14 @@ async def _with_evidence(
 ) -> CompletedRun:
     """Build the completed run, with evidence of what etcd contains and what the API servers serve.
 
-    The end of the attempt is already in the journal, and nothing that is found here changes it.
+    The end of the attempt is already in the journal, and no finding here changes that entry.
     """
     plan, proof = coordinator.plan, coordinator.result.proof
     # The error already names the failed workers. Leave them out, so that their Nodes do not hide other problems.
     unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
     responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
-    # Count etcd's objects after querying the API servers, so that the count includes what was written meanwhile.
+    # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(
         collect_evidence(cluster, plan, proof), query_old_pods(cluster, plan)
     )
@@ -278,7 +285,7 @@ def _end_journal(journal: FileJournal, **fields: object) -> None:
 
 
 async def _stop_heartbeats(cluster: Cluster, plan: Plan, attempt: str) -> None:
-    """Stop the run's heartbeat on the masters, so that the next laptop need not wait for it to become stale."""
+    """Stop the run's heartbeat on the masters, so that the next attempt need not wait for the heartbeat to expire."""
     command = cluster.command(Script(file="claim/end_heartbeat.sh"))
     masters = [name for name in plan.masters if name not in cluster.late]
     with contextlib.suppress(asyncio.CancelledError, TimeoutError):
@@ -290,6 +297,7 @@ async def _stop_heartbeats(cluster: Cluster, plan: Plan, attempt: str) -> None:
 
 
 async def _confirm_pause(cluster: Cluster, pause: Pause, answers: frozenset[str]) -> bool:
+    """Return whether the operator allows the run to continue after a pause, by a flag or at a prompt."""
     if pause.answer_flag in answers:
         return True
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
@@ -307,10 +315,12 @@ async def resume(
     limit: str = "",
     confirm: Callable[[Plan], Awaitable[None]],
 ) -> CompletedRun:
-    """Continue a run from the state that is stored on its hosts. Raises LockedError if its holder is still alive.
+    """Continue a run from the state that is stored on its hosts.
 
-    ``confirm`` is called if this laptop has never executed the plan, because then the plan comes from the masters
-    alone. It is also called if the current inventory disrupts more workers than the original plan did.
+    ``confirm`` is called if this laptop has never executed the plan, because then the masters are the plan's only
+    source. It is also called if the current inventory has more workers than the plan, or a harsher restart policy.
+
+    Raises LockedError if another process is still executing the run.
     """
     loaded, plan = await prepare_resume(cluster, run)
     state = loaded.state

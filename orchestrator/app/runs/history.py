@@ -1,7 +1,14 @@
 """Read the state and the plan of a run from its hosts, for `status`, `resume` and the undo commands.
 
-This changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which one
-counts.
+A run is the execution of one plan, and an attempt is one process that works on a run. A run leaves these on its hosts:
+
+- A claim: the file that reserves a host for the run. The current attempt keeps it fresh with a heartbeat. A run that
+  still has claims is called open.
+- A hold: the systemd drop-ins that keep the stopped services down.
+- Markers: the files that record the start and the result of each step.
+
+This module changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which
+plan counts.
 """
 
 from __future__ import annotations
@@ -51,8 +58,9 @@ _MAX_PLAN_BYTES = 32 << 20
 async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> dict[str, Plan | None]:
     """Read each master's plan, given the sha256 that the master reported. An unreadable plan is returned as None.
 
-    A large plan is trusted if at least half of the masters have it. A minority could have forged one to exhaust the
-    laptop's memory, so its plan may not be much more expensive to parse than that of the others.
+    A plan is parsed regardless of its size if at least half of the masters have it. A minority of masters could have
+    forged a plan to exhaust the laptop's memory. Such a plan is therefore parsed only if it stays within the default
+    memory limit, or needs at most twice as much memory as the majority's plan.
 
     Raises HaltedError if no master has a readable plan.
     """
@@ -96,7 +104,10 @@ def _parse_run_plan(text: bytes, run: str) -> Plan:
 
 
 _MAX_ATTEMPT_LEAD = 1000
-"""How far a master's attempt number may exceed the median. Attempts that die while fencing reach only some masters."""
+"""How far a master's attempt number may exceed the median of all masters.
+
+The numbers can differ, because an attempt may die after it has registered with only some of the masters.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,12 +115,13 @@ class RunState:
     """The state of one run, as recorded by the marker files on its hosts.
 
     Attributes:
-        claims: The run's claim on each master that it has locked.
-        records: The actions that each host has recorded.
-        attempts: The name of the newest attempt that each master knows.
-        plan_hashes: The sha256 of the plan file on each master that has one.
-        holds: For each host whose services are held down, the run that holds them.
-        undone_by: The run that has undone this one or has started to, if any.
+        run: The id of the run.
+        claims: The run's claims, by master.
+        records: The steps that each host has recorded, with their results.
+        attempts: For each master, the name of the newest attempt that has registered there.
+        plan_hashes: For each master that has a plan file, the sha256 of that file.
+        holds: For each host whose services are held down, the id of the run that placed the hold.
+        undone_by: The id of the run that has undone this run or has begun to undo it, or an empty string.
         events: The events of the run's steps in chronological order.
     """
 
@@ -129,10 +141,10 @@ class RunState:
 
     @property
     def newest_name(self) -> str:
-        """The name of the newest attempt, including its nonce, or an empty string if there is none.
+        """The name of the newest attempt, as `NUMBER-NONCE`, or an empty string if there is none.
 
         A faulty master may report the maximum attempt number, which would block all later attempts. Numbers far above
-        the median are therefore ignored. Such a master then rejects the next attempt, and the error names it.
+        the median are therefore ignored. The faulty master then rejects the next attempt, and is named in the error.
         """
         names = sorted(self.attempts.values(), key=attempt_number)
         max_number = attempt_number(names[(len(names) - 1) // 2]) + _MAX_ATTEMPT_LEAD if names else 0
@@ -154,7 +166,7 @@ class LoadedRun:
     """A run that has been loaded in order to resume or undo it.
 
     Attributes:
-        cluster: The cluster without the masters that the plan leaves out.
+        cluster: The cluster, minus the masters that the plan leaves out.
         is_ours: Whether this laptop has executed exactly this plan before.
     """
 
@@ -165,12 +177,13 @@ class LoadedRun:
 
 
 async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
-    """Load a run and its plan, without the masters that the operator or the plan leaves out.
+    """Load a run and its plan. The masters that the operator or the plan leaves out are removed from the cluster.
 
-    If ``resumes`` is true, the command is `resume`, so an error may suggest `resume --late` as the next command.
+    ``resumes`` says that the command is `resume`. An error about unreachable masters may then suggest `resume --late`,
+    which continues the run and lets those masters catch up later.
 
-    Raises OrchestratorError if the masters have different plans, if a required master is unreachable, or if a master
-    that is to be left out is not really lost.
+    Raises OrchestratorError if the masters have different plans, or if a required master is unreachable. It is also
+    raised if the operator leaves out a master that is not really lost.
     """
     state = await require_run(cluster, run)
     plans = await state.read_plans(cluster)
@@ -194,13 +207,13 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
 
 
 def executed_plan_hashes(plan: Plan) -> set[str]:
-    """Return the sha256 of every plan of this run that the laptop has executed, according to its journal."""
+    """Return the sha256 of every version of the run's plan that this laptop has executed, according to its journal."""
     events = read_journal(local_run_directory(plan.inventory.cluster, plan.run))
     return {str(event.get("plan_sha256")) for event in events if event["kind"] == "attempt"}
 
 
 def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
-    """Raise HaltedError if a plan from the hosts has a volumes hook that differs from the operator's inventory."""
+    """Raise HaltedError if a plan from the hosts would run another volumes hook than the operator's inventory names."""
     if foreign := foreign_policy(plan, cluster.inventory):
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
@@ -209,15 +222,15 @@ def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
 
 
 async def require_masters_lost(cluster: Cluster, names: Collection[str]) -> None:
-    """Raise RefusedError if one of these masters is reachable and has etcd data, since the run could continue there."""
+    """Raise RefusedError if one of these masters is reachable and has etcd data. Only a lost master may be left out."""
     observation = await cluster.observe(names)
     refuse_blocked(tuple(check_left_out_masters(cluster.inventory, observation.facts_by_host)))
 
 
 async def require_run(cluster: Cluster, run: str | None) -> RunState:
-    """Return the state of ``run``, or of the run that holds the masters if ``run`` is None.
+    """Return the state of ``run``, or of the open run if ``run`` is None.
 
-    Raises UsageError if the reachable masters know no such run, and LockedError if two runs hold masters.
+    Raises UsageError if the reachable masters know no such run, and LockedError if two runs have claimed masters.
     """
     state = await lookup_run(cluster, run)
     if state is None:
@@ -259,8 +272,8 @@ async def newest_run(cluster: Cluster) -> RunState:
 async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
     """Query the given hosts, or all connected hosts, for their raw facts about a run.
 
-    If ``run`` is empty, each host reports the run that holds it. Raises UnreachableError or LoginError if no master
-    responds, because that must not be mistaken for the absence of a run.
+    If ``run`` is empty, each host reports on the run that has claimed it. Raises UnreachableError or LoginError if no
+    master responds, because an empty result would be mistaken for the absence of a run.
     """
     connected = [host for host in hosts or cluster.inventory.hosts if host.name in cluster.remotes]
     outputs = await asyncio.gather(
@@ -281,13 +294,14 @@ FACTS = {
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/run.sh": "acts now plan_sha256 run times undone",
 }
+"""The facts that this module reads, by the script that prints them."""
 
 
 def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:
     """Build the state of a run from the hosts' raw facts.
 
-    Action records are accepted from any host, and holds from the hosts that a restore stops. Everything else is
-    accepted only from masters.
+    Step records are accepted from any host. Holds are accepted from the control plane hosts, which are the masters and
+    any separate API server hosts. Everything else is accepted only from masters.
     """
     inventory = cluster.inventory
     master_facts = {host.name: facts[host.name] for host in inventory.masters if host.name in facts}
@@ -311,7 +325,7 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
             if fact.get("plan_sha256", "").strip()
         },
         holds={name: parse_hold(fact["hold"]) for name, fact in facts.items() if "hold" in fact and name in stopped},
-        # A master that has since been replaced knows neither this run nor its undo, so it has no vote.
+        # A master that was replaced after the run knows neither the run nor its undo, so its report is ignored.
         undone_by=next(iter(open_runs(undone, {name: runs for name, runs in attempts.items() if run in runs})), ""),
         events=_step_events(facts, records, cluster.clock.time()),
     )
@@ -331,7 +345,7 @@ def _step_events(
 
 
 def refuse_live_holder(state: RunState) -> None:
-    """Raise LockedError if the run's holder has a fresh heartbeat."""
+    """Raise LockedError if a process is still executing the run, as its fresh heartbeat shows."""
     claim = median_live_claim(state.claims.values())
     if not claim:
         return

@@ -1,4 +1,4 @@
-"""Run an inventory's hooks on the laptop."""
+"""Run hooks on the laptop. A hook is a command that the operator has configured in the inventory."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from orchestrator.ports import Clock
 def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHook:
     """Return a function that runs a hook on the laptop.
 
-    ``directory`` is the run's local directory. It contains the plan, and receives the hooks' output.
+    ``directory`` is the run's directory on the laptop, which contains the plan. Each hook's output is written there, to
+    a log that is named after the hook and ``attempt``.
     """
 
     async def run(hook: LocalHook, name: str) -> ActionOutcome:

@@ -1,4 +1,7 @@
-"""Find the files that runs have left on the masters: old data, snapshots and tools. This changes nothing."""
+"""Find the files that a run, such as a restore, has left on the masters: old etcd data, snapshots and tools.
+
+This changes nothing on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +18,7 @@ from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
 FACTS = {"observe/leftovers.sh": "kept made missing released"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, RunLeftovers]:

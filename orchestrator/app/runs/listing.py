@@ -1,4 +1,7 @@
-"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing."""
+"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing.
+
+A run is the execution of one plan. It is open for as long as it keeps the masters reserved.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +28,10 @@ from orchestrator.errors import HaltedError
 
 
 async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
-    """Return the state and the plan of ``run``, or of the run that holds the masters, or None if no run is open.
+    """Return the state and the plan of ``run``. Without ``run``, use the open run, or return None if there is none.
 
-    There may be hundreds of workers, so they are queried only if their phase may have started. The masters cannot tell
-    that exactly: they know only whether the preceding phase has started.
+    There may be hundreds of workers, so they are queried only if the phase that restarts them may have started. The
+    masters have no record of that phase, so the workers are queried once the preceding phase has started.
     """
     state = await (require_run(cluster, run) if run else lookup_run(cluster, None))
     if state is None:
@@ -42,7 +45,7 @@ async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState
 
 
 async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StatusSummary, tuple[Event, ...]]:
-    """Return an assessment of a run's progress, and the run's events from the laptop's journal."""
+    """Return a summary of a run's progress, and the events that this laptop has logged for the run."""
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
     downtime = find_outage(plan, merge_events(events, state.events))
     down = await down_in_run(cluster, state, plan)

@@ -1,4 +1,4 @@
-"""Send notifications about the outcome of an attempt, through the operator's own command and to URLs."""
+"""Notify the operator when a run ends or stops, by running a configured command and by sending to URLs."""
 
 from __future__ import annotations
 
@@ -13,18 +13,19 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.timeouts import NOTIFY_S
 
 REPORT_ENV_VAR = "ORCHESTRATOR_REPORT"
+"""The environment variable that gives the notification command the path of the JSON report."""
 NOTIFY_ENV_VAR = "ORCHESTRATOR_NOTIFY"
 """The environment variable with the URLs to notify, separated by spaces.
 
-The URLs contain passwords. They cannot be in the inventory, because every host receives it as part of the plan.
+The URLs contain passwords. They cannot be in the inventory, because every host receives the inventory with the plan.
 """
 
 
 async def notify(cluster: Cluster, report_page: Path | None) -> None:
     """Run the command in `policies.notify`, and notify each URL in `ORCHESTRATOR_NOTIFY`.
 
-    The command finds the path of the JSON report in `ORCHESTRATOR_REPORT`. A failed notification is reported, but does
-    not affect the outcome of the run.
+    ``report_page`` is the path of the HTML report. Without a report, nothing is sent. The command finds the path of the
+    JSON report in `ORCHESTRATOR_REPORT`. A failed notification is reported, but does not affect the outcome of the run.
     """
     if report_page is None:
         return
@@ -37,7 +38,10 @@ async def notify(cluster: Cluster, report_page: Path | None) -> None:
 
 
 async def _run_notify_command(cluster: Cluster, report_page: Path) -> None:
-    """Run the command from the laptop's inventory, never the one in the plan, which may come from the hosts."""
+    """Run the notification command from the laptop's inventory.
+
+    The plan has an inventory too, but its command is never used, because the plan may come from the hosts.
+    """
     argv = cluster.inventory.policies.notify
     if not argv:
         return

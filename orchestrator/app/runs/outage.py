@@ -1,4 +1,8 @@
-"""Find the components that runs have stopped and not restarted, so that every command can report them on exit."""
+"""Find the components that runs have stopped and not restarted, so that every command can report them on exit.
+
+A run is the execution of one plan. Two things on a host show that a run is unfinished there. A claim is the file that
+reserves the host for the run. A hold is the set of systemd drop-ins that keep the stopped services down.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +19,18 @@ from orchestrator.core.timeouts import DOWN_QUERY_S
 from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError
 
 FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
+"""The facts that this module reads, by the script that prints them."""
 
 _MAX_CHAIN_LENGTH = 10
-"""The longest chain of undone or taken-over runs to follow. It is limited because a host's plan could form a cycle."""
+"""How many runs to follow back when each has undone or replaced an earlier one. Forged plans could form a cycle."""
 
 
 async def record_down_components(cluster: Cluster, error: OrchestratorError) -> None:
-    """Record in an error which components are down, unless it already says so.
+    """Record in an error which components are down, unless the error already has that information.
 
     After Ctrl-C this is skipped, so that the operator does not wait for the hosts.
     """
-    # The last probe saw no claim or hold, and an unconfirmed plan has run nothing since.
+    # The hosts had no claim or hold when they were last queried, and nothing ran afterwards without a confirmation.
     if cluster.was_unclaimed and isinstance(error, NotConfirmedError):
         error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
@@ -35,7 +40,7 @@ async def record_down_components(cluster: Cluster, error: OrchestratorError) -> 
 
 
 async def down_in_cluster(cluster: Cluster) -> DownComponents:
-    """Return the components that are down because of any run that claims or holds a host. Raises OrchestratorError."""
+    """Return the components that are down because of any run with a claim or a hold. Raises OrchestratorError."""
     facts = await query_run_facts(cluster, "", cluster.inventory.hosts_to_stop)
     holds = {host: parse_hold(fact["hold"]) for host, fact in facts.items() if "hold" in fact}
     runs = {parse_run(fact.get("run", "")) for fact in facts.values()} | set(holds.values())
@@ -46,20 +51,24 @@ async def down_in_cluster(cluster: Cluster) -> DownComponents:
 
 
 async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> DownComponents:
-    """Return the components that a run, and the runs that it has undone or taken over, have left down."""
+    """Return the components that are down because of a run, or because of the runs that it undid or replaced."""
     if plan.kind != "unlock" and is_released(plan, state.records):
         return {}
     return still_down(plan, state.records, await down_before_run(cluster, plan, depth))
 
 
 async def down_before_run(cluster: Cluster, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> DownComponents:
-    """Return the components that were already down when a run started, because of the run it undoes or takes over."""
+    """Return the components that were already down when a run started.
+
+    Those components were stopped by the earlier run that this run undoes or replaces.
+    """
     if not plan.undoes or plan.kind == "finish" or not depth:
         return {}
     return await _down_after(cluster, plan.undoes, depth - 1)
 
 
 async def _down_after(cluster: Cluster, run: str, depth: int) -> DownComponents:
+    """Load the run with the id ``run``, and return the components that it has left down."""
     state = build_run_state(run, await query_run_facts(cluster, run, cluster.inventory.hosts_to_stop), cluster)
     try:
         plan = await state.read_likely_plan(cluster)

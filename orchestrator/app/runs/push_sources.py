@@ -1,4 +1,8 @@
-"""Find the bytes for a plan's pushes (uploads): on the laptop, on a master, or at the snapshot's original address."""
+"""Find the file for each push, which is a step of a plan that uploads a file to a host.
+
+The file may be on the laptop, on a master, or at the snapshot's original location. A resumed run may need any of these,
+because it may be executed on another laptop than the one that made the plan.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +28,12 @@ from orchestrator.ports import PushSource
 
 @dataclass(slots=True)
 class PushSources:
-    """The sources of the files that one attempt uploads.
+    """The sources of the files that this process uploads while it executes a plan.
 
     Attributes:
         snapshot: A local snapshot file: either the operator's own or a temporary copy.
-        is_first_attempt: Whether the plan was just made from the local files, which then need not be hashed again.
+        is_first_attempt: Whether the run is starting instead of being resumed. If so, the plan was just made from the
+            local files, and they need not be hashed again.
     """
 
     cluster: Cluster
@@ -81,7 +86,7 @@ class PushSources:
     async def _open_tool(self) -> PushSource:
         """Return the operator's etcdutl.
 
-        A plan from the hosts could name any path, so the sha256 is checked: no other file may leave the laptop.
+        A plan from the hosts could name any path. The sha256 is checked so that no other file leaves the laptop.
         """
         assert self.plan.tool is not None
         path = Path(self.plan.tool.path)
@@ -93,7 +98,7 @@ class PushSources:
 
     async def _from_laptop(self, sha256: str) -> FileSource | None:
         """Return the local snapshot if its sha256 matches. Raises UsageError if the operator gave the wrong file."""
-        path = self.snapshot or Path(self.plan.snapshot_path)  # a remote address fails the next test
+        path = self.snapshot or Path(self.plan.snapshot_path)  # for a remote address, is_file() is false
         if not path.is_file():
             if self.snapshot:
                 raise UsageError(f"the snapshot {path} does not exist", suggest_external("ls", "-l", str(path)))

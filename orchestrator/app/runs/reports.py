@@ -1,4 +1,8 @@
-"""Write the report of a run or a rehearsal as JSON, HTML and Markdown. A run's report is stored with its journal."""
+"""Write the report of a run or a rehearsal as JSON, HTML and Markdown.
+
+A run is the execution of one plan, and an attempt is one process that works on a run. A run's report is stored next to
+its journal, which is the laptop's log of the run's events.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ from orchestrator.errors import UsageError
 from orchestrator.formats import NewerFormatError
 
 REPORT_TEMPLATES = {"report.html": HTML_TEMPLATE, "report.md": MARKDOWN_TEMPLATE}
+"""The template of each rendered report, by the name of the file to write."""
 JSON_REPORT_FILE = "report.json"
 
 
@@ -47,7 +52,8 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: AttemptResult | No
 async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunReport, Path]:
     """Regenerate the report of ``run``, or of the newest run. Return the report and the path of its HTML page.
 
-    The laptop's existing report is reused if it covers the newest attempt, because only that report has the result.
+    The laptop's existing report is reused if it covers the newest attempt, because the final result is stored nowhere
+    else.
     Otherwise the report is built from the journal and the hosts' records. Raises OrchestratorError.
     """
     state = await (require_run(cluster, run) if run else newest_run(cluster))
@@ -70,7 +76,7 @@ async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunRepor
 
 
 def _read_current_report(directory: Path, state: RunState) -> RunReport | None:
-    """Return the laptop's report if it was written at the end of the newest attempt, and so includes the proof."""
+    """Return the laptop's report if it was written at the end of the newest attempt and has a result, or else None."""
     try:
         report = read_report((directory / JSON_REPORT_FILE).read_bytes())
     except NewerFormatError as error:
@@ -106,7 +112,7 @@ def write_rehearsal_report(directory: Path, address: str, rehearsal: Rehearsal) 
 
 
 def _write_files(directory: Path, texts: dict[str, str]) -> Path:
-    """Write each file atomically and readable only by its owner. Return the path of the HTML page."""
+    """Write each file atomically, with access only for its owner. Return the path of the HTML page."""
     for name, text in texts.items():
         part = directory / f".{name}.part"
         part.unlink(missing_ok=True)

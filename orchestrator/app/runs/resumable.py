@@ -1,6 +1,7 @@
-"""Prepare a run for `resume`.
+"""Prepare a run, which is the execution of one plan, for `resume`.
 
-A run cannot be resumed if it was undone, if a master has lost its markers, or if too few masters are left.
+A run cannot be resumed if it was undone, or if too few masters are left. It also cannot be resumed if a master has lost
+its markers, which are the files that record the start and the result of each step.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from orchestrator.formats import NEWER_RELEASE_MESSAGE, is_newer
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:
-    """Wait until no laptop holds the run, and return the run and the plan for the new attempt.
+    """Wait until no other process is executing the run, and return the run and the plan with which to continue it.
 
     Raises OrchestratorError if the run cannot be resumed.
     """
@@ -52,7 +53,11 @@ def ended_before_replacement(plan: Plan, state: RunState) -> bool:
 
 
 def refuse_unrunnable(loaded: LoadedRun) -> None:
-    """Raise OrchestratorError if the run is undone, or if this release cannot or must not run its plan."""
+    """Raise OrchestratorError if the run is undone, or if its plan cannot be executed here.
+
+    This release may not support the plan. A plan from the hosts is also refused if it has parts that come neither from
+    this program nor from the operator's inventory.
+    """
     plan, cluster = loaded.plan, loaded.cluster
     refuse_undone(loaded.state)
     next_step = way_out_command(plan, _current_phase(plan, loaded.state))
@@ -80,7 +85,7 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
 
 
 def refuse_undone(state: RunState) -> None:
-    """Raise LockedError if another run has undone this one or has started to."""
+    """Raise LockedError if another run has undone this run or has begun to undo it."""
     if state.undone_by:
         raise LockedError(
             f"run {state.run} was undone by run {state.undone_by}",
@@ -89,7 +94,10 @@ def refuse_undone(state: RunState) -> None:
 
 
 def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
-    """Raise HaltedError if a master has lost the markers of earlier phases, so that its data is of unknown origin."""
+    """Raise HaltedError if a master has lost the markers of earlier phases, because its data is then of unknown origin.
+
+    ``late`` names the masters that `--late` skips temporarily.
+    """
     if losses := missing_markers(plan, state.records, late):
         state_directory = plan.inventory.host(next(iter(losses))).paths.state
         raise HaltedError(
@@ -106,7 +114,7 @@ def require_enough_masters(plan: Plan, state: RunState) -> None:
 
 
 def require_late_allowed(plan: Plan, state: RunState, late: Collection[str]) -> None:
-    """Raise RefusedError if the run cannot continue without the ``late`` masters, which are to catch up afterwards."""
+    """Raise RefusedError if the run cannot skip the ``late`` masters and let them catch up afterwards."""
     if late and (reason := late_refusal_reason(plan, state.records, late)):
         raise RefusedError(
             f"run {state.run} cannot continue without {join_names(sorted(late))} for now: {reason}; "

@@ -1,6 +1,7 @@
-"""Verify what the API servers serve after a proven run, and find pods that still have watches from before it.
+"""Verify that the API servers serve the restored data, and find pods that still have watches from before the restore.
 
-This changes nothing on the hosts.
+These checks follow the proof, which is the run's verification that every etcd member has the expected data. They change
+nothing on the hosts.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from orchestrator.errors import HaltedError, UnprovenError
 VERIFY_LABEL = "verify"
 """The label under which progress is shown. It is not a phase of the plan, because the run is already complete."""
 _MAX_RECOUNTS, _RECOUNT_INTERVAL_S = 6, 5.0
-"""Together, the recounts last twice as long as an API server's lease."""
+"""How often and at what interval objects are counted again. The total is twice as long as an API server's lease."""
 
 
 async def query_api_servers(
@@ -43,8 +44,7 @@ async def query_api_servers(
 ) -> tuple[ApiServerResponses, ...]:
     """Query all API servers, and retry for up to ``wait_s`` until their responses are as expected.
 
-    The result is empty if the plan restores nothing. This never fails: a failed query yields a response with the
-    reason.
+    The result is empty if the plan restores nothing. This never fails: if a query fails, its response holds the reason.
     """
     scripts = {host: script for host, script in api_server_queries(plan).items() if host in cluster.connections.hosts}
     if not scripts:
@@ -57,13 +57,13 @@ async def query_api_servers(
             break
         cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in failures})
         await cluster.clock.sleep(SERVED_POLL_S)
-        # If only controllers are missing, skip the watch, which waits 10 s for the kubelets.
+        # If only the controllers' lease renewals are missing, query without the watch, which waits 10 s for kubelets.
         if not server_failures(plan, responses):
             newer = await _query_all(
                 cluster, {host: without_watch(script) for host, script in scripts.items()}, show_progress=False
             )
             responses = tuple(map(ApiServerResponses.with_renewals_from, newer, responses))
-        # This is not an `else`: a server or a Node may be reported as failed only by a query that includes the watch.
+        # This is not an `else`: the short query may reveal a failed server or Node, and a full query must confirm that.
         if server_failures(plan, responses):
             responses = await _query_all(cluster, scripts)
     return responses
@@ -78,7 +78,8 @@ async def judge_with_recounts(
 ) -> tuple[ApiCheckResult, Evidence | None]:
     """Judge the API servers' responses, and return the result with the updated evidence.
 
-    The objects are counted again as long as the only failures are differences that short-lived objects can cause.
+    Short-lived objects can make an API server's counts differ from etcd's. While such differences are the only
+    failures, the objects are counted again, up to a limit.
     """
     served, scripts = judge_api_servers(plan, responses, proof, evidence), api_server_queries(plan)
     for _ in range(_MAX_RECOUNTS):
@@ -122,7 +123,10 @@ async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerRespon
 
 
 def api_error(served: ApiCheckResult | None) -> UnprovenError | None:
-    """Return the error to raise if the API is not proven. Its suggested command investigates the first failure."""
+    """Return the error to raise if the API servers failed their check, or else None.
+
+    The error suggests a command that investigates the first failure.
+    """
     if served is None or not served.failures:
         return None
     failures = "; ".join(truncate_list([str(failure) for failure in served.failures]))

@@ -1,6 +1,7 @@
-"""Take over a run in order to resume it, undo it, or replace it with a new restore.
+"""Take over an unfinished run in order to resume it, undo it, or replace it with a new restore.
 
-This is allowed once the laptop that holds the run has exited or its heartbeat is stale.
+A run is the execution of one plan. It reserves each master with a claim file, which the executing process keeps fresh
+with a heartbeat. A takeover is allowed once that process has exited or its heartbeat is stale.
 """
 
 from __future__ import annotations
@@ -34,19 +35,22 @@ from orchestrator.errors import (
 )
 
 HEARTBEAT_POLL_S = 10.0
-"""The interval between polls. It is shorter than the heartbeat's, so a live holder shows within two or three polls."""
+"""The interval between polls. It is shorter than the heartbeat interval, so three polls reveal a live process."""
 
 
 @dataclass(frozen=True, slots=True)
 class Predecessor:
-    """The run that a new restore takes over from, and its plan if that is readable."""
+    """The unfinished run that a new restore replaces: its id, and its plan if the plan is readable."""
 
     run: str
     plan: Plan | None
 
 
 async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
-    """Return the run to take over from, once its heartbeat is stale. Raises OrchestratorError if it holds no master."""
+    """Wait until the heartbeat of ``run`` is stale, and return that run as the predecessor of a new restore.
+
+    Raises OrchestratorError if the run has no claim on any master.
+    """
     state = await _wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.claims:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
@@ -57,7 +61,7 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
 
 
 async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str) -> None:
-    """Raise LockedError if a run other than ``taken_over`` holds a host.
+    """Raise LockedError if a run other than ``taken_over`` has claimed a host.
 
     If that run can be taken over, the error explains how.
     """
@@ -93,15 +97,19 @@ def take_over_from(
 
 
 async def wait_for_stale_heartbeat(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
-    """Wait until no laptop holds the run, and return the run's current state.
+    """Wait until no process is executing the run, and return the run's current state.
 
-    Raises LockedError if the holder sends a heartbeat or ends the run in the meantime.
+    Raises LockedError if the executing process sends a heartbeat or ends the run in the meantime.
     """
     state = await _wait_until_abandoned(cluster, loaded.state)
     return loaded if state is loaded.state else await load_run(cluster, state.run)
 
 
 async def _wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
+    """Poll until the run's process has exited or its heartbeat is stale, and return the latest state.
+
+    Raises LockedError.
+    """
     heartbeat_age_s = -1
     while claim := median_live_claim(state.claims.values()):
         assert claim.silent_s is not None

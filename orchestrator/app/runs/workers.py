@@ -1,4 +1,4 @@
-"""Plan the rolling restart of the workers, either as a run of its own or as part of a resumed run."""
+"""Plan the rolling restart of the worker nodes, either for `restart-workers` or as part of a resumed restore."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
 
 
 async def plan_workers(cluster: Cluster) -> Plan:
-    """Plan a run that only restarts the workers."""
+    """Build a plan that only restarts the workers."""
     preflight = await checking.run_preflight(
         cluster, None, frozenset(("quorum-healthy", "volumes-policy")), checking.method_without_tool(cluster)
     )
@@ -47,7 +47,10 @@ async def plan_workers(cluster: Cluster) -> Plan:
 
 
 async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
-    """Match the live cluster's Nodes to the workers whose kubelet configuration does not name their Node."""
+    """Complete the inventory with the Node name of each worker whose kubelet configuration does not give that name.
+
+    The names are found by matching the workers with the Nodes of the live cluster.
+    """
     workers = [host for host in cluster.inventory.workers if host.name in facts_by_host]
     member = newest_serving_member(facts_by_host)
     if member is None or all(is_node_name_known(host, facts_by_host[host.name]) for host in workers):
@@ -63,7 +66,7 @@ async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, Host
 
 
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
-    """Return a resumed run's plan, updated to the current inventory and facts of the workers."""
+    """Return the plan of a resumed run, with the workers' restart planned again if the workers have changed."""
     if plan.phase(PhaseName.WORKERS) is None:
         return plan
     observation = await cluster.observe([host.name for host in cluster.inventory.workers], all_must_answer=False)
@@ -86,9 +89,9 @@ async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
 
 
 async def find_run_awaiting_workers(cluster: Cluster) -> RunState | None:
-    """Return the open run that has yet to restart its workers, or None if no run is open.
+    """Return the unfinished run that has yet to restart its workers, or None if there is no unfinished run.
 
-    Raises LockedError if the run is in progress or has not reached its workers yet.
+    Raises LockedError if a process is still executing the run, or if the run has not started etcd yet.
     """
     try:
         state = await require_run(cluster, None)

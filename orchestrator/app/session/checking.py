@@ -1,6 +1,7 @@
 """Run the preflight checks: gather facts from every host once, and evaluate all checks on them.
 
-This changes nothing on the hosts.
+The checks change nothing on the hosts. Each produces findings, and a finding that blocks stops the command unless the
+operator overrides its check by name.
 """
 
 from __future__ import annotations
@@ -35,16 +36,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PreflightResult:
-    """The findings of the preflight checks, and the facts about the hosts and the snapshot that they are based on."""
+    """The findings of the preflight checks, together with the checked facts about the hosts and the snapshot."""
 
     findings: tuple[Finding, ...]
     observation: Observation
     snapshot: SnapshotFacts | None
 
     def require_passed(self, inventory: Inventory, taken_over: str = "", next_step: NextStep | None = None) -> None:
-        """Raise OrchestratorError if another run holds a host, a master is unreachable, or a check blocks.
+        """Raise OrchestratorError if an unfinished run has reserved a host, a master is unreachable, or a check blocks.
 
-        ``next_step`` replaces the command that is suggested for a blocking check.
+        The run with the id ``taken_over`` is tolerated. ``next_step`` replaces the command that is suggested for a
+        blocking check.
         """
         refuse_claimed(self.observation, taken_over)
         self.observation.require_reachable(inventory)
@@ -67,8 +69,8 @@ async def run_preflight(
 ) -> PreflightResult:
     """Gather facts from all hosts, and run every check for a restore.
 
-    ``method`` defaults to the distribution's own strategy. ``backup_metadata`` is the content of the metadata file
-    that is stored with the snapshot, and ``nodes`` are the snapshot's Nodes.
+    ``method`` says how the data will be restored, and defaults to the distribution's own strategy. ``backup_metadata``
+    is the content of the metadata file that is stored with the snapshot. ``nodes`` are the snapshot's Nodes.
 
     An unreachable master raises OrchestratorError if ``all_must_answer`` is true, and is a finding otherwise.
     """
@@ -97,7 +99,7 @@ async def examine_and_diagnose(
 ) -> tuple[PreflightResult, Diagnosis]:
     """Add the health checks of the serving members, and diagnose the cluster.
 
-    ``options`` are the command-line options for a suggested `plan` command. If there are none, it is not suggested.
+    ``options`` are the command-line options for a suggested `plan` command. Without options, `plan` is not suggested.
     """
     health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
     preflight = replace(preflight, findings=sort_findings((*preflight.findings, *health_findings)))
@@ -108,7 +110,10 @@ async def examine_and_diagnose(
 
 
 async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:
-    """Return a blocker for each executable of the volumes policy that is missing or cannot be executed."""
+    """Return a blocking finding for each executable that the volumes hook needs, but that cannot be executed.
+
+    The volumes hook is the operator's command that prepares the persistent volumes during a restore.
+    """
     policy = cluster.inventory.policies.volumes
     if not isinstance(policy, VolumesHook):
         return ()
@@ -130,9 +135,10 @@ async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:
 
 
 def resolve_strategy(cluster: Cluster, name: str) -> StrategyName:
-    """Return the named strategy, or the distribution's default if ``name`` is empty.
+    """Return the named restore strategy, or the distribution's default if ``name`` is empty.
 
-    Raises UsageError if the distribution does not support the strategy.
+    With "aided", the distribution's own agent restores the data. With "manual", etcd's restore tool does. Raises
+    UsageError if the distribution does not support the strategy.
     """
     aided = cluster.distro.aided
     match name or ("aided" if aided else "manual"):
@@ -145,11 +151,14 @@ def resolve_strategy(cluster: Cluster, name: str) -> StrategyName:
 
 
 def restore_method(name: StrategyName, tool_file: ToolFile | None, takes_over: str = "") -> RestoreMethod:
-    """Describe a restore for the checks: its strategy, the tool to upload, and the run that it takes over."""
+    """Describe a restore for the checks: its strategy, the etcdutl to upload, and any unfinished run to replace."""
     tool = RestoreTool(ToolLocation.HOST, tool_file.path, tool_file.version) if tool_file else None
     return RestoreMethod(name, brings_tool=bool(tool_file), tool=tool, takes_over=takes_over)
 
 
 def method_without_tool(cluster: Cluster) -> RestoreMethod:
-    """Return the method for checks that precede no restore, and therefore must not require etcd's restore tool."""
+    """Return a restore method with which the checks do not require etcd's restore tool on the hosts.
+
+    Commands that restore nothing, such as `join`, use this method.
+    """
     return RestoreMethod(resolve_strategy(cluster, ""), brings_tool=True)

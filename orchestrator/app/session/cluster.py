@@ -40,16 +40,20 @@ class Cluster:
     """The cluster that a command works on: its inventory, its open connections, and the scripts for its hosts.
 
     Attributes:
+        distro: The behaviour that is specific to the cluster's Kubernetes distribution.
+        scripts: The text of the scripts that hosts run, by file name.
         connections: The open connections, and the failure of each host that could not be reached.
+        reporter: Shows progress to the operator.
         stop: Whether the operator has asked the command to stop.
         host_key: Returns the fingerprint of a host's SSH key.
         public_key: Returns a host's public SSH key.
         ssh_port: Returns a host's SSH port.
         create_distributor: Creates the adapter for master-to-master transfers, given the links and a rate limit.
-        late: The masters that a resumed run continues without for now.
+        late: The masters that `resume --late` skips temporarily. They are not contacted, and catch up afterwards.
         log_in: Opens connections to further hosts.
         started_s: When the command started, on the monotonic clock.
-        was_unclaimed: Whether the last probe saw no claim and no hold on any control plane host.
+        was_unclaimed: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
+            reserved any of them or was keeping their services stopped.
     """
 
     inventory: Inventory
@@ -74,7 +78,7 @@ class Cluster:
         return dict(self.connections.remotes)
 
     async def connect(self, hosts: Iterable[str]) -> None:
-        """Connect to those of the given hosts that have not been tried yet."""
+        """Connect to the given hosts, except those for which a connection has already been tried."""
         tried = self.connections.hosts
         if self.log_in and (untried := [host for host in hosts if host not in tried]):
             added = await self.log_in(untried)
@@ -92,12 +96,12 @@ class Cluster:
     async def query(self, host: str, script: Script, file_bytes: int = 0) -> Output:
         """Run a read-only script on a host, and return its output or the reason why it failed.
 
-        ``file_bytes`` is the size limit for the output of a script that prints the content of files.
+        If the script prints the content of files, ``file_bytes`` is the size limit for its output.
         """
         return await self.connections.query(host, replace(self.command(script), file_bytes=file_bytes))
 
     async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Observation:
-        """Gather facts from the given hosts, or from all, and complete the inventory with what they report.
+        """Gather facts from the given hosts, or from all hosts, and fill the inventory's gaps from those facts.
 
         Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
@@ -116,11 +120,17 @@ class Cluster:
         return replace(self, inventory=self.inventory.leave_out(names))
 
     def skip_workers(self, workers: Iterable[Host]) -> Cluster:
-        """Return a cluster that leaves out the given workers, ignoring any that are not workers in the inventory."""
+        """Leave out workers as ``leave_out`` does, but ignore any host that is not a worker in this inventory.
+
+        The workers may come from the inventory of an older plan.
+        """
         return self.leave_out({host.name for host in workers} & {host.name for host in self.inventory.workers})
 
     def require_masters_connected(self) -> None:
-        """Raise UnreachableError or LoginError if a control plane host that is not late has no connection."""
+        """Raise UnreachableError or LoginError if the connection to a control plane host has failed.
+
+        The masters in ``late`` are exempt.
+        """
         masters = {host.name for host in self.inventory.hosts_to_stop if host.name not in self.late}
         raise_if_unreachable({name: failure for name, failure in self.connections.failures.items() if name in masters})
 
@@ -131,10 +141,10 @@ async def open_cluster(
 ) -> AsyncIterator[Cluster]:
     """Connect to all masters and workers concurrently, and yield the cluster.
 
-    With ``workers_later``, the workers are left for ``Cluster.connect_workers``. The ``late`` masters are not
-    contacted, because waiting for them would prolong the outage.
+    With ``workers_later``, the workers are not contacted until ``Cluster.connect_workers`` is called. ``late`` names
+    the masters that `resume --late` skips. They are not contacted, because waiting for them would prolong the outage.
 
-    Raises RefusedError for an unknown distribution, and UsageError if a late host is not a master.
+    Raises RefusedError for an unknown distribution, and UsageError if a host in ``late`` is not a master.
     """
     # The process has not waited for anything yet, so its CPU time approximates its age.
     started_s = time.monotonic() - time.process_time()
@@ -172,5 +182,5 @@ async def open_cluster(
 
 
 def _host_timeouts() -> Timeouts:
-    """Return the timeouts for hosts. Raises UsageError if their environment variable is not a number of seconds."""
+    """Return the timeouts for hosts. Raises UsageError if the timeout in the environment is not a number of seconds."""
     return Timeouts.scaled_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)

@@ -30,7 +30,10 @@ if TYPE_CHECKING:
 async def examine_health(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], *, compare_data: bool
 ) -> tuple[Finding, ...]:
-    """Compare the members' data and, if a database is full, report which resources have the most objects."""
+    """Compare the members' data and, if a database is full, report which resources have the most objects.
+
+    Large databases are compared only with ``compare_data``, because hashing blocks a member's writes.
+    """
     members = serving_masters(
         {host.name: facts_by_host[host.name] for host in cluster.inventory.masters if host.name in facts_by_host}
     )

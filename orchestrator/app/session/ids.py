@@ -1,4 +1,8 @@
-"""The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs."""
+"""The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs.
+
+A run is the execution of one plan, and an attempt is one process that works on a run. The laptop is the machine that
+runs `orchestrator`.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +24,14 @@ def new_run_id(clock: SystemClock) -> str:
 
 
 def new_attempt_name(number: int) -> str:
-    """Return a new attempt name: the number, and a nonce that distinguishes two laptops with the same number."""
+    """Return `NUMBER-NONCE`. The nonce tells two attempts apart if two laptops choose the same number."""
     return f"{number}-{secrets.token_hex(3)}"
 
 
 def laptop_name() -> str:
     """Return USER@HOST, which identifies this laptop to other operators.
 
-    Characters that would need escaping in the claim's JSON are replaced.
+    The name is written into JSON files on the hosts, so characters that would need escaping there are replaced.
     """
     return re.sub(r"[^A-Za-z0-9@._-]", "_", f"{getpass.getuser()}@{socket.gethostname()}")
 
@@ -43,5 +47,5 @@ def local_run_directory(cluster: str, run: str) -> Path:
 
 
 def open_journal(cluster: str, run: str, clock: SystemClock) -> FileJournal:
-    """Open the journal of a run on the laptop."""
+    """Open the journal of a run, which is the laptop's log of the run's events."""
     return FileJournal(local_run_directory(cluster, run), clock.now_utc)

@@ -49,7 +49,7 @@ async def _read_page(cluster: Cluster, member: HostFacts, first_key: bytes, revi
 
 
 async def read_live_nodes(cluster: Cluster, member: HostFacts) -> tuple[Node, ...]:
-    """Read a member's Nodes. Raises ResponseError if the member does not respond or lists too many."""
+    """Read the Kubernetes Nodes from an etcd member. Raises ResponseError if it does not respond or lists too many."""
     nodes: list[Node] = []
     after, names = "", NameBudget()
     for _ in range(MAX_NODES // NODES_PER_PAGE):

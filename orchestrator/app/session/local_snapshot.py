@@ -17,6 +17,7 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
 
 LAPTOP = "laptop"
+"""The name under which progress on this machine is shown, in place of a host's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +28,7 @@ class ReadableSnapshot:
         path: The file to read.
         address: The snapshot's original location, in a form that also identifies it on another laptop.
         origin: The snapshot's location on a master, if it came from one.
-        metadata: The content of the backup's `.json` file, or empty if there is none.
+        metadata: The content of the `.json` file next to the backup. It is empty if there is no such file.
     """
 
     path: Path
@@ -71,7 +72,10 @@ def readable_in_place(location: Location) -> ReadableSnapshot | None:
 
 @contextmanager
 def reading_progress(path: Path, reporter: Reporter, passes: int = 1) -> Iterator[Callable[[int], None]]:
-    """Show the progress of reading a local file. Yield a callback that takes the bytes read so far in all passes."""
+    """Show the progress of reading a local file ``passes`` times.
+
+    Yield a callback that takes the number of bytes read so far, summed over all passes.
+    """
     total = passes * path.stat().st_size if path.exists() else 0
     yield lambda done: reporter.transfer_progress(LAPTOP, done, total)
     reporter.transfer_progress(LAPTOP, total, total)

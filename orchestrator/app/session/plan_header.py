@@ -20,7 +20,7 @@ from orchestrator.kubernetes.volumes import Volume
 
 
 class OptionalPlanFields(TypedDict, total=False):
-    """The fields of a plan that only some kinds of plan have."""
+    """The fields that only some kinds of plan have. ``Plan`` documents their meaning."""
 
     undoes: str
     strategy: StrategyName
@@ -47,7 +47,7 @@ def assemble_plan(
     estimate: Estimate,
     **details: Unpack[OptionalPlanFields],
 ) -> Plan:
-    """Build a plan from its phases, and include every script that they use."""
+    """Build the plan of the run with the id ``run``, including the text of every script that its phases use."""
     return Plan(
         kind=kind,
         run=run,
@@ -65,5 +65,8 @@ def assemble_plan(
 
 
 def no_outage_estimate(total_s: int, kept_bytes: int = 0) -> Estimate:
-    """Return the estimate for a plan that uploads no snapshot and causes no outage."""
+    """Return the estimate for a plan that uploads no snapshot and causes no outage.
+
+    ``kept_bytes`` is the size of the old data that the plan leaves on the hosts.
+    """
     return Estimate(upload_bytes=0, kept_bytes=kept_bytes, outage_s=0, total_s=total_s)

@@ -12,7 +12,10 @@ from orchestrator.errors import LockedError, RefusedError, suggest_command
 
 
 def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
-    """Raise LockedError if a run other than ``taken_over`` holds a host. Only one run is allowed at a time."""
+    """Raise LockedError if a host is claimed (reserved) by an unfinished run, such as a restore.
+
+    Only one run is allowed at a time. The run with the id ``taken_over`` is tolerated, because the caller replaces it.
+    """
     for name, facts in observation.facts_by_host.items():
         if (claim := facts.markers.claim) and claim.run != taken_over:
             raise LockedError(
@@ -28,10 +31,10 @@ def refuse_ambiguous_etcd(observation: Observation) -> None:
 
 
 def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
-    """Raise RefusedError if a check blocks.
+    """Raise RefusedError if any finding is a blocker.
 
-    The options are used in the suggested command. ``options`` select the snapshot and the hosts that were checked, and
-    ``plan_options`` are the additional ones that only `plan` accepts.
+    The error suggests a `check` or `plan` command. ``options`` are the command-line arguments that select the snapshot
+    and the hosts, and are passed to either command. ``plan_options`` are further arguments that only `plan` accepts.
     """
     if blocking := blockers(tuple(findings)):
         first = blocking[0]

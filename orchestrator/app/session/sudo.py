@@ -1,6 +1,6 @@
 """Obtain sudo passwords from files or from the terminal.
 
-Any host can claim to need a password, so the operator decides which host receives which one.
+A compromised host could ask for a password just to learn it, so the operator decides which host gets which password.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ _MAX_LINE_BYTES = 4096
 class SudoPasswords:
     """The source of each host's sudo password.
 
-    Without a password file, the operator is prompted once per host. Hosts with `sudo: password` and the same user share
-    one prompt.
+    Without a password file, the operator is prompted once per host. One prompt serves all hosts that have both
+    `sudo: password` and the same user.
     """
 
     def __init__(self, inventory: Inventory) -> None:

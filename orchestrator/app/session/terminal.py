@@ -1,4 +1,4 @@
-"""Prompt the operator on the terminal, and handle the signals that interrupt a run."""
+"""Prompt the operator on the terminal, and handle the signals that interrupt a command."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ from orchestrator.engine.stop import StopRequest, record_signal
 class stop_on_signals:  # noqa: N801 - used as a statement
     """A context manager that turns signals into requests to stop.
 
-    During a run, the first SIGINT or SIGTERM prevents new steps from starting. A second signal, or SIGHUP, exits at
-    once, and the running steps finish on their hosts.
+    While a plan is being executed, the first SIGINT or SIGTERM prevents new steps from starting. A second signal, or
+    SIGHUP, makes the command exit at once, and the running steps finish on their hosts. At any other time, the first
+    signal cancels the command.
     """
 
     def __init__(self, stop: StopRequest) -> None:
@@ -54,7 +55,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
 async def ask(question: str) -> str:
     """Ask a question and return the typed line without surrounding whitespace.
 
-    The wait does not block the event loop, so connections stay alive and a signal can interrupt it.
+    Waiting for the reply does not block the event loop, so connections stay alive and a signal can interrupt the wait.
     """
     print(f"\n{question}", end="", file=sys.stderr, flush=True)
     return (await _read_line()).strip()

@@ -40,13 +40,14 @@ if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 ReporterFactory = Callable[[], AbstractContextManager[Reporter]]
+"""A function that creates the context in which progress is shown."""
 
 
 @asynccontextmanager
 async def connect_with_snapshot(
     snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster]
 ) -> AsyncIterator[tuple[Cluster, ReadableSnapshot]]:
-    """Connect to the cluster, and yield it with the snapshot. A missing local file is refused before any login."""
+    """Connect, and yield the cluster and the snapshot. A missing local file is refused before any login."""
     from orchestrator.app.sources.catalog import resolve_snapshot_location
     from orchestrator.app.sources.locations import readable_snapshot
 
@@ -68,9 +69,9 @@ async def connect_with_snapshot(
 def standalone_snapshot(
     snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
 ) -> Iterator[tuple[ReadableSnapshot, Reporter]]:
-    """Yield a snapshot and a reporter, connecting to the cluster only to copy a file from a host.
+    """Yield a snapshot and a progress reporter. This connects to the cluster only if the file is on one of its hosts.
 
-    A remote snapshot is copied first, so that reading it can be interrupted like reading a local file.
+    A remote snapshot is copied before it is yielded, so that Ctrl-C interrupts the caller just as for a local file.
     """
     location = parse_location(snapshot)
     if isinstance(location, LocalLocation):

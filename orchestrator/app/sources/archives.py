@@ -24,8 +24,8 @@ class Archive:
     """A decrypted archive of the masters' files.
 
     Attributes:
-        address: The archive's location, which does not depend on the working directory.
-        about: The archive's description of itself and its cluster.
+        address: The archive's location. A local path is absolute.
+        about: The metadata in the archive, which describes the archive and its cluster.
         files: The archived files, by host.
     """
 

@@ -28,13 +28,18 @@ if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 BackupPicker = Callable[[Iterable[StoredBackup], str, str, NextStep, float], StoredBackup]
-"""A function that chooses the newest usable backup from a list. The implementations differ in how strict they are."""
+"""A function that chooses the newest usable backup from a list.
+
+Its arguments are the backups, the cluster's name, the location's name, the command that lists the backups, and the
+current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
+``require_newest_good`` raises an error.
+"""
 
 
 async def list_backups_at(
     location: Location, cluster: Cluster | None, cluster_name: str = ""
 ) -> tuple[StoredBackup, ...]:
-    """List the backups in a local or remote directory, only those of ``cluster_name`` if it is given.
+    """List the backups in a local or remote directory. With ``cluster_name``, list only that cluster's backups.
 
     Raises OrchestratorError.
     """
@@ -93,7 +98,7 @@ def _is_directory(location: LocalLocation) -> bool:
 async def newest_scheduled_backup(
     cluster: Cluster, pick: BackupPicker = newest_good_backup
 ) -> tuple[Location, StoredBackup]:
-    """Return the newest good backup that the masters' schedules have stored on them. Raises OrchestratorError."""
+    """Return the newest good backup among the scheduled backups on the masters. Raises OrchestratorError."""
     from orchestrator.app.sources.schedules import query_schedules
     from orchestrator.core.backups.schedules import backup_directory
 
@@ -127,7 +132,11 @@ async def newest_scheduled_backup(
 async def _list_scheduled_backups(
     location: HostLocation, cluster: Cluster, *, is_expected: bool
 ) -> tuple[StoredBackup, ...]:
-    """List the cluster's backups on a master. The directory may be missing if the master has never taken a backup."""
+    """List the cluster's backups on a master, or return none if the directory cannot be read.
+
+    The directory is missing if the master has never taken a backup. A warning is therefore printed only if
+    ``is_expected`` says that the master has a schedule.
+    """
     try:
         return await list_backups_at(location, cluster, cluster.inventory.cluster)
     except UsageError as error:
@@ -138,7 +147,7 @@ async def _list_scheduled_backups(
 def _warn_skipped(cluster: Cluster | None, skipped: Iterable[str]) -> None:
     """Warn about skipped backups that may be newer than the chosen one.
 
-    `--quiet` does not hide these warnings, because older data would be restored than the operator expects.
+    `--quiet` does not hide these warnings, because the restored data may be older than the operator expects.
     """
     for text in skipped:
         with cluster.reporter.suspended() if cluster else nullcontext():

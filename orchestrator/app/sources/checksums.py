@@ -19,15 +19,16 @@ from orchestrator.ports import Reporter
 def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], str], reporter: Reporter) -> None:
     """Raise RefusedError if a snapshot's sha256 differs from the one in its checksum file.
 
-    ``content`` is the content of the checksum file, or None if there is no such file. If the file has no checksum for
-    the snapshot, only a warning is printed.
+    ``address`` is the snapshot's location, and ``sha256`` is a function that returns its actual hash. ``content`` is
+    the content of the checksum file, or None if there is no such file. If the checksum file has no entry for the
+    snapshot, only a warning is printed.
     """
     if content is None:
         return
     checksum_file = f"{address}{CHECKSUM_SUFFIX}"
     recorded = recorded_checksums(decode_text(content), posixpath.basename(address))
     if not recorded:
-        with reporter.suspended():  # also with --quiet: the operator relies on this check
+        with reporter.suspended():  # warn even with --quiet, because the operator relies on this check
             warning = f"not checked: cannot read the snapshot's sha256 in {printable(checksum_file)}"
             print(f"warning: {warning}", file=sys.stderr)
         return
@@ -54,6 +55,7 @@ def verify_local_checksum(path: Path, reporter: Reporter) -> None:
 
 
 def _read_checksum_file(path: Path) -> bytes | None:
+    """Return the content of a checksum file, None if there is no such file, or empty bytes if it is unreadable."""
     if not os.path.isfile(path):  # noqa: PTH113 - never raises
         return None
     try:

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 async def open_backup_store(
     destination: Destination, *, private: bool = False
 ) -> AsyncIterator[tuple[BackupStore, Spool]]:
-    """Open a backup store, and yield it with the local spool into which new snapshots are downloaded.
+    """Open a backup store, and yield the store and the local spool into which new snapshots are downloaded.
 
     With ``private``, the spool is never inside the store. Use this for data that must not reach the store before it is
     encrypted. Raises OrchestratorError.
@@ -140,13 +140,13 @@ def _report_progress(reporter: Reporter, size_bytes: int, done_bytes: int) -> No
 
 
 async def _fetch_local(location: LocalLocation, spool: Spool | None, reporter: Reporter) -> ReadableSnapshot:
-    if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe can be read once
+    if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe is read only once
         verify_local_checksum(Path(location.path), reporter)
     if snapshot := readable_in_place(location):
         return replace(snapshot, metadata=await LocalSnapshot(snapshot.path).read_metadata())
     assert spool is not None
     source = Path("/dev/stdin" if location.path == STDIN else location.path)
-    if not os.path.isfile(source):  # noqa: PTH113, ASYNC240 - a pipe can be read once
+    if not os.path.isfile(source):  # noqa: PTH113, ASYNC240 - a pipe is read only once
         reporter.note(f"reading {location.path}")
         await spool.receive("pipe", LocalSnapshot(source).chunks(), lambda _: None)
         source = spool.part_path("pipe")

@@ -14,7 +14,7 @@ from orchestrator.formats import FormatError
 async def query_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
     """Query every master for its schedule and backups.
 
-    Return the schedules by master, and the reason for each master whose schedule could not be read.
+    Return two mappings by master: the schedules that were read, and the reasons why the others could not be read.
     """
     masters = [host for host in cluster.inventory.masters if host.name in cluster.connections.hosts]
     files = {host.name: tuple(schedule_file_paths(host, cluster.inventory.cluster).values()) for host in masters}
