@@ -13,21 +13,22 @@ if TYPE_CHECKING:
     from orchestrator.core.model.plan import Phase
 
 SCRIPT_DIR = "host/"
+"""The directory of the host scripts, relative to `templates/`."""
 LIBRARY_DIR = "lib/"
-"""The directory of fragments that scripts include. A fragment does not run on its own."""
+"""The subdirectory of SCRIPT_DIR with the fragments that scripts include. A fragment does not run on its own."""
 RELEASED_DIR = "released/"
-"""The directory with one file per release, which lists the sha256 of each rendered script in sha256sum's format."""
+"""The directory with one file per release. Each file lists the rendered scripts' hashes, in sha256sum's format."""
 FUNCTION_TEMPLATES = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
-"""The templates with the shell functions that fence older attempts and start actions, in the order of loading."""
+"""The templates of the shell functions that start steps and lock out older invocations of this tool, in load order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
-"""The only template syntax that the scripts use. Compiling them with Jinja would take as long as an SSH login."""
+"""The only template syntax that the scripts use. Jinja would need as long as an SSH login to compile the scripts."""
 
 
 class Scripts(Mapping[str, str]):
     """A mapping from the file name of each host script to its text, with includes expanded.
 
-    A script is rendered on first access. Rendering all of them would be the slowest thing that a command does before it
-    logs in.
+    A script is rendered on first access. Rendering all scripts would be the slowest thing that a command does before it
+    connects to the hosts.
     """
 
     def __init__(self, templates: Mapping[str, str]) -> None:
@@ -61,7 +62,7 @@ class Scripts(Mapping[str, str]):
 
 
 def host_calls(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
-    """Yield every command and script that the phases run on hosts, except the operator's hooks."""
+    """Yield every command and script that the phases run on hosts, except the operator's own commands (hooks)."""
     for phase in phases:
         probes = [phase.requires, phase.barrier]
         probes += [probe for step in phase.steps for probe in (step.requires, step.done_if)]
@@ -70,6 +71,6 @@ def host_calls(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
 
 
 def scripts_used_by(phases: Iterable[Phase], scripts: Mapping[str, str]) -> dict[str, str]:
-    """Return the scripts that the phases refer to. A plan stores exactly the scripts that it runs."""
+    """Return the text of each script that the phases use, by name. A plan stores exactly these scripts."""
     names = {call.file for call in host_calls(phases) if isinstance(call, Script)}
     return {name: scripts[name] for name in sorted(names)}

@@ -42,7 +42,7 @@ def format_utc(seconds: float) -> str:
 
 
 def parse_rate(text: str) -> float:
-    """Parse a rate in curl's units into bytes per second: `2.5M` -> 2_621_440.0.
+    """Parse a rate with a suffix as in curl's `--limit-rate` into bytes per second: `2.5M` -> 2_621_440.0.
 
     An empty text means no limit and gives 0. Raises UsageError.
     """

@@ -15,8 +15,8 @@ class Exec(Frozen):
     """A call of an executable with its arguments.
 
     Attributes:
-        question: For a query, the condition that it checks, in words.
-        leaves_daemon: Whether the call starts processes that outlive it.
+        question: For a read-only query, the condition that it checks, in words for readers of the plan.
+        leaves_daemon: Whether the call starts processes that keep running after the call has ended.
     """
 
     kind: Literal["exec"] = "exec"
@@ -30,8 +30,10 @@ class Script(Frozen):
     """A call of one of the plan's scripts, which ``sh`` runs with the named ``values``.
 
     Attributes:
-        question: For a query, the condition that it checks, in words.
-        leaves_daemon: Whether the call starts processes that outlive it.
+        file: The script's name, such as `stop/hold.sh`. The plan stores the script's text under this name.
+        values: The script's arguments, by name. A string becomes a shell variable, and a tuple becomes `"$@"`.
+        question: For a read-only query, the condition that it checks, in words for readers of the plan.
+        leaves_daemon: Whether the call starts processes that keep running after the call has ended.
     """
 
     kind: Literal["script"] = "script"
@@ -44,7 +46,7 @@ class Script(Frozen):
     def command(self, text: str) -> Command:
         """Return the command that runs ``text``, the script's content.
 
-        Raises ValueError if the values do not match the script's header.
+        Raises ValueError if the values do not match those that the script declares in its `# values:` comment.
         """
         values, items = bind_values(self.file, text, self.values)
         words = (self.file, *items)

@@ -9,6 +9,7 @@ from orchestrator.kubernetes.registry import DEFAULT_PREFIX
 
 MAX_SAMPLE_NAMES = 3
 """How many object names are recorded per resource and kind of change."""
+# Kubernetes resources, by their names in etcd's keys.
 VOLUMES, NODES, MASTER_LEASES = "persistentvolumes", "nodes", "masterleases"
 ATTACHMENTS = "volumeattachments"
 EXTERNAL_RESOURCES = (VOLUMES, ATTACHMENTS, NODES, MASTER_LEASES)
@@ -33,7 +34,10 @@ class Changes(Frozen):
 
 
 class ResourceCost(Frozen):
-    """The changes to one resource. ``namespace`` is empty for cluster-scoped objects and for cluster-wide totals."""
+    """The changes to the objects of one Kubernetes resource since the snapshot.
+
+    ``namespace`` is empty for cluster-scoped objects and for cluster-wide totals.
+    """
 
     resource: str
     namespace: str = ""
@@ -60,14 +64,19 @@ class Cost(Frozen):
     """The cost of a restore. It is stored in the plan, so it has only totals and a few names per resource.
 
     Attributes:
-        compared_with: The master whose member was compared with the snapshot, or empty if no keys were compared.
+        compared_with: The master whose etcd member was compared with the snapshot, or empty if no keys were compared.
+        live_revision: The revision of the live cluster at the time of the comparison.
+        live_keys: The number of keys in the live cluster at that revision.
         one_history: Whether the live cluster descends from the snapshot. If not, the changed objects are unknown.
-        reason: Why no keys were compared.
+        reason: If no keys were compared, the reason.
+        resources: The changes, by Kubernetes resource.
         prefix: The etcd key prefix of the Kubernetes objects.
         counts: The object counts of every resource in the snapshot or in the live cluster.
-        returning_volumes: The persistent volumes that were deleted after the snapshot, as `NAME (DRIVER HANDLE)`.
-        snapshot_clock_utc: The time of the newest lease renewal in the snapshot.
-        lost_s: The time from that renewal until now, or until etcd's last write if no member responds.
+        returning_volumes: The PersistentVolumes that were deleted after the snapshot, and that the restore therefore
+            brings back. Each is given as `NAME (DRIVER HANDLE)`.
+        snapshot_clock_utc: The time of the newest lease renewal in the snapshot, which shows when it was taken.
+        lost_s: The length of the period whose changes are lost. It runs from ``snapshot_clock_utc`` to the time of
+            planning, or to etcd's last write if no member responds.
     """
 
     compared_with: str = ""

@@ -11,8 +11,8 @@ from orchestrator.frozen import Frozen
 class Document(Frozen):
     """A JSON document that a command prints.
 
-    Each subclass has a field ``kind``, which is also the name of its schema. ``format`` is raised when a key is renamed
-    or changes its meaning, but not when a key is added.
+    Each subclass has a field ``kind``, which is also the name of its schema. The number in ``format`` increases when a
+    key is renamed or changes its meaning, but not when a key is added.
 
     Keys for seconds end in ``_s``, and keys for bytes in ``_bytes``. HashKV values, ids and hashes are strings, because
     nobody calculates with them.

@@ -39,7 +39,7 @@ OVERRIDABLE = (
     "unknown-api-server",
     "volumes-hook",
 )
-"""The check names that `--override` accepts. Any other name is rejected before the first login."""
+"""The check names that `--override` accepts. Any other name is rejected before this tool connects to a host."""
 
 
 class Severity(StrEnum):
@@ -54,11 +54,14 @@ class Finding(Frozen):
     """A problem or a note that a check reports.
 
     Attributes:
-        name: The name of the check, which `--override` takes.
+        name: The name of the check, as it is passed to `--override`.
+        host: The affected host, or empty if the finding is not about a single host.
         what: The description of the problem.
+        remedy: What the operator can do about the problem.
         can_override: Whether `--override` can turn this blocker into a warning.
-        checked: False for a warning that the check could not run.
-        hosts: The affected hosts, set instead of ``host`` if one cause affects several.
+        exit_code: The exit code that a blocker stands for. The default, 3, means that the command was refused.
+        checked: Whether the check could run. If not, the finding is a warning that says so.
+        hosts: The affected hosts. This is set instead of ``host`` if one cause affects several hosts.
     """
 
     name: str
@@ -88,7 +91,7 @@ def unchecked(name: str, host: str, what: str, remedy: str) -> Finding:
 
 
 def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
-    """Return one finding for a cause that these hosts share."""
+    """Return a copy of the finding that applies to all of these hosts, for a cause that they share."""
     return finding.model_copy(update={"host": hosts[0]} if len(hosts) == 1 else {"hosts": tuple(hosts)})
 
 

@@ -1,4 +1,4 @@
-"""Hooks, which are the operator's own commands that a plan runs as actions."""
+"""Hooks, which are commands from the operator's inventory that run as steps of a plan."""
 
 from __future__ import annotations
 
@@ -12,9 +12,13 @@ from orchestrator.frozen import Frozen
 class Hook(Frozen):
     """A hook that runs as root on its step's host. The plan shows its arguments and its environment.
 
-    The exit status is the only evidence of what a hook did. If the hook reported a failure, a later attempt runs it
-    again. If it was interrupted, it runs again only if the operator has declared that to be safe. Otherwise the
-    operator checks the result, completes the work if necessary, and resumes with the option ``answer_flag``.
+    The exit status is the only evidence of what a hook did. If the hook reported a failure, `resume` runs it again. If
+    the hook was interrupted, it runs again only if the operator has declared that to be safe. Otherwise the operator
+    checks the result, completes the work if necessary, and resumes with the option ``answer_flag``.
+
+    Attributes:
+        answer_flag: The command-line option with which the operator confirms that the hook's work is done.
+        leaves_daemon: Whether the hook may start processes that keep running after it has ended.
     """
 
     kind: Literal["hook"] = "hook"
@@ -31,7 +35,10 @@ class Hook(Frozen):
 
 
 class LocalHook(Frozen):
-    """A hook that runs once, on the operator's laptop. Markers on every master record its start and its result."""
+    """A hook that runs once, on the operator's machine. Marker files on every master record its start and its result.
+
+    ``answer_flag`` is the command-line option with which the operator confirms that the hook's work is done.
+    """
 
     kind: Literal["local-hook"] = "local-hook"
     argv: tuple[str, ...]
@@ -51,4 +58,4 @@ def command_line(argv: tuple[str, ...], env: dict[str, str]) -> tuple[str, ...]:
 
 
 BEGUN_SUFFIX = ".begun"
-"""The suffix of the marker that is written before a laptop hook starts. The marker without it records the result."""
+"""The suffix of the marker that records the start of a ``LocalHook``. The marker for its result has no suffix."""

@@ -1,4 +1,9 @@
-"""Commands for hosts, the hosts' responses, and the outcomes of actions and probes."""
+"""Commands for hosts, the hosts' responses, and the outcomes of actions and probes.
+
+An action is the command of a step, and changes something on a host. A query only reads, and a probe is a set of queries
+that check a condition. A run is one execution of a plan, and an attempt is one invocation of this tool that works on
+the run. Markers are the files in which a host records the start and the result of each step.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +20,14 @@ of keys, or the addresses of 10,000 Services, takes 2 MB."""
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A command to run on one host. Only the SSH adapter quotes ``argv``.
+    """A command to run on one host. ``argv`` is unquoted, because the SSH adapter does all quoting.
 
     Attributes:
         argv: The executable and its arguments, or the name of ``script`` and its arguments.
         script: The text of a script for ``sh``, if the command is a script.
         values: The shell variables that are set before the script runs.
-        leaves_daemon: Whether the command starts services. They must not inherit the host's lock, or they would keep it
-            for as long as they run.
+        leaves_daemon: Whether the command starts services. Those must not inherit the lock that an action takes on its
+            host, or they would keep the lock for as long as they run.
         file_bytes: For a query that prints a file instead of text, the maximum size of that file.
     """
 
@@ -42,14 +47,14 @@ class Command:
 
 
 class Failure(StrEnum):
-    """The reason why a host gave no response."""
+    """The reason why a command has no usable response from its host."""
 
     UNREACHABLE = "unreachable"
-    HOST_KEY = "host-key"
-    LOGIN = "login"
-    SUDO = "sudo"
+    HOST_KEY = "host-key"  # the host's SSH key was not accepted
+    LOGIN = "login"  # the SSH login failed
+    SUDO = "sudo"  # the login user could not become root
     TIMEOUT = "timeout"
-    TOO_LONG = "too-long"
+    TOO_LONG = "too-long"  # the response exceeded a size limit
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +63,8 @@ class Output:
 
     Attributes:
         exit_code: The exit status. It is None exactly when ``failure`` is set.
+        failure: Why the host gave no usable response, if it gave none.
+        detail: A description of that failure, for messages.
         limit_s: After a timeout, the limit that was exceeded.
     """
 
@@ -75,12 +82,12 @@ class Output:
 
 
 class ActionResult(StrEnum):
-    """How an action ended, as far as the laptop can tell."""
+    """How an action ended, as far as this tool can tell from the operator's machine."""
 
     DONE = "done"
     FAILED = "failed"
-    DIED = "died"  # started, recorded no result and is no longer running: a reboot or a kill
-    FENCED = "fenced"  # a later attempt has taken the host
+    DIED = "died"  # a reboot or a kill ended the action before it recorded a result
+    FENCED = "fenced"  # a later attempt has locked this attempt out of the host
     LOST = "lost"  # the host stopped responding; the action may still be running there
 
 
@@ -88,7 +95,10 @@ class ActionResult(StrEnum):
 class ActionOutcome:
     """The outcome of one action. A failure on a host is reported as a value, never as an exception.
 
-    ``query_output`` is the response to a query that was sent in the same SSH call, if there was one.
+    Attributes:
+        log: What the action printed.
+        detail: This tool's own explanation of the result, such as `it timed out`.
+        query_output: The response to a query that was sent in the same SSH call, if there was one.
     """
 
     result: ActionResult
@@ -109,13 +119,17 @@ class ActionState(StrEnum):
 
     WAITING = "waiting"  # submitted to the host, but not yet started
     RUNNING = "running"
-    ENDED = "ended"
-    DIED = "died"
+    ENDED = "ended"  # has recorded an exit status, which may be a failure
+    DIED = "died"  # has started and has stopped running, but has recorded no exit status
 
 
 @dataclass(frozen=True, slots=True)
 class ActionRecord:
-    """One attempt at one step, read from the markers on its host."""
+    """One attempt at one step, read from the markers on its host.
+
+    ``step`` is the step's name, and ``attempt`` is the attempt's number. ``exit_code`` is None until the step has
+    ended.
+    """
 
     step: str
     attempt: int
@@ -125,12 +139,14 @@ class ActionRecord:
 
 @dataclass(frozen=True, slots=True)
 class SettleResult:
-    """The result of settling a host, which means waiting for older attempts' actions and then locking those out.
+    """The result of settling a host: waiting until the actions of older attempts end, and locking those attempts out.
 
     Attributes:
-        records: The run's markers on the host.
-        fenced_by: The newer attempt that has locked this one out, if any.
+        records: The steps of this run that the host has recorded.
+        fenced_by: The id of a newer attempt that has locked this attempt out, if any.
         busy_with: The step whose action still holds the host's lock, if any.
+        failure: Why the host gave no usable response, if it gave none.
+        detail: A description of that failure, for messages.
     """
 
     records: tuple[ActionRecord, ...] = ()
@@ -161,7 +177,8 @@ class ProbeVerdict:
     Attributes:
         reasons: Why the answer is not yes, by host.
         proof: The verified hashes, if the probe has verified etcd members.
-        late_reason: Why a single member can be verified only by comparison with the other members.
+        late_reason: In a verdict on one member, why its hash at the snapshot's revision is unavailable. Such a member
+            can be verified only by comparison with the other members.
         slow: The hosts that are reachable but did not respond in time.
     """
 

@@ -1,5 +1,9 @@
 """The plan and its parts: phases, steps, actions and probes.
 
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
+machine on which this tool runs. A plan is a sequence of phases, a phase has steps, and a step is one action on one
+host. A probe is a read-only check, and a barrier is the probe that ends a phase.
+
 Values that are stored in files are frozen pydantic models. Values that exist only in memory are frozen dataclasses.
 """
 
@@ -28,11 +32,19 @@ from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
 PLAN_FORMAT = 2
-"""Format 2 adds the role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`."""
+"""The format number of the plans that this release writes.
+
+Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
+"""
 MIGRATED_FORMAT = 0
-"""The format number of a migrated plan of release e244001. It can be shown and undone, but is never run or stored."""
+"""The format number of a plan that was converted from the layout of the old release e244001.
+
+Such a plan can be shown and its run can be undone, but the plan is never executed or stored.
+"""
 StrategyName = Literal["aided", "manual"]
+"""Who restores the snapshot: Kublr's node agent (`aided`), or this tool with etcdutl (`manual`)."""
 PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort", "rollback", "finish", "unlock"]
+"""The command for which a plan was made. `workers` is `restart-workers`, and `schedule` is `backup schedule`."""
 
 
 # --- Actions, queries and probes -------------------------------------------------------------------------
@@ -41,7 +53,12 @@ PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort"
 class Push(Frozen):
     """An action that copies a file to the host, from the laptop or from another host.
 
-    ``sha256`` is empty if it is not known at planning time. The copy is then compared with its source.
+    Attributes:
+        source_host: The host that has the file, or empty if the file is on the laptop.
+        source_path: The path of the file on ``source_host``.
+        path: The destination on the step's host.
+        sha256: The file's hash, or empty if that is unknown at planning time. The copy is then compared with its
+            source.
     """
 
     kind: Literal["push"] = "push"
@@ -69,6 +86,7 @@ class Reboot(Frozen):
 
 
 Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
+"""Anything that a step can do."""
 
 
 class Judge(StrEnum):
@@ -95,9 +113,10 @@ class Probe(Frozen):
         looks: The queries.
         wait_s: How long the condition may take to become true.
         dwell_s: How long the condition must stay true.
-        since: The phase from whose barrier ``dwell_s`` is counted, if the current attempt has passed that barrier.
+        since: If set, ``dwell_s`` is counted from the barrier of this earlier phase, provided that the current attempt
+            has passed that barrier itself.
         poll_s: The interval between checks.
-        in_turn: Whether members are hashed one at a time, because hashing blocks writes (see `engine.probes`).
+        in_turn: Whether etcd members are hashed one at a time, because hashing blocks writes (see `engine.probes`).
         expect: The values that the judge compares the responses with.
     """
 
@@ -116,14 +135,16 @@ class Step(Frozen):
 
     Attributes:
         id: The step's name and host, as ``phase.verb/host``.
+        title: What the step does, in words for the operator.
         act: The action.
-        requires: A precondition that an earlier barrier has established. It is checked again only if time has passed
-            since then: in a resumed run, or after a pause.
+        requires: A precondition that an earlier barrier has established. It is checked again only if it may have
+            changed since then, as in a resumed run or after a wait for the operator.
         done_if: The probe that checks whether the step is done.
-        rerunnable: Whether a later attempt may repeat the action after it died. Such an action is idempotent or writes
-            to a fresh name.
+        rerunnable: Whether a later attempt may repeat the action if it failed or was interrupted. Such an action is
+            idempotent or writes to a fresh name.
         in_turn: Whether the step waits for its turn in a phase with `Order.STAGGERED`.
-        repairs: Whether the step repairs the result of an earlier phase. It is skipped if no time has passed since.
+        repairs: Whether the step only repairs the result of an earlier phase. Like the check of ``requires``, it is
+            skipped unless the hosts may have changed since that phase.
         undo: How the step is undone, in words for readers of the plan.
     """
 
@@ -140,7 +161,7 @@ class Step(Frozen):
 
     @property
     def name(self) -> str:
-        """The id without the host. It is also the name of the step's marker directory on the host."""
+        """The id without the host. The host records the step's start and result in a directory with this name."""
         return self.id.split("/", 1)[0]
 
 
@@ -148,7 +169,7 @@ class Order(StrEnum):
     """How the steps of a phase are scheduled across hosts."""
 
     PARALLEL = "parallel"  # all hosts at once; the steps of one host one after another
-    STAGGERED = "staggered"  # ``in_turn`` steps host by host, each once the previous is done, has failed or is slow
+    STAGGERED = "staggered"  # ``in_turn`` steps go host by host; a host that fails or is slow does not block the next
     SEQUENCE = "sequence"  # host by host, in the order of the steps
     ROLLING = "rolling"  # batch by batch, until too many steps have failed
 
@@ -162,8 +183,10 @@ class Phase(Frozen):
         requires: A precondition that earlier phases have established. It is checked before the first step, under the
             same rules as a step's ``requires``.
         barrier: The probe that checks that every master is done.
-        destructive: Whether the phase is past the point of no return.
-        by_quorum: Whether a quorum may go through the phase without a late master (see `core.plans.late`).
+        destructive: Whether the phase is past the point of no return, after which only a rollback undoes the run.
+        by_quorum: Whether a quorum may go through the phase without a master that is unreachable, fails or is too slow
+            (see `core.plans.late`).
+        note: A remark for readers of the plan, such as why the phase has no steps.
     """
 
     name: PhaseName
@@ -180,7 +203,19 @@ class Phase(Frozen):
 
 
 class MasterFacts(Frozen):
-    """The facts of one master that the plan depends on. If one of them changes, a saved plan is stale."""
+    """The facts of one master on which the plan depends. If one of them changes, a saved plan is stale.
+
+    Attributes:
+        member: The name of the etcd member.
+        initial_cluster: The peer URLs that etcd's configuration lists, by member name.
+        token: The cluster token in etcd's configuration.
+        data: The directory or volume that contains etcd's data.
+        member_path: The path of etcd's `member` directory.
+        manifest_sha256: The hash of etcd's manifest or configuration.
+        units_sha256: The hash of the host's relevant systemd unit files.
+        cluster_id: The id of the cluster before the run, or empty if it is unknown.
+        members: The peer URLs in the running cluster, including those of members that have not started yet.
+    """
 
     host: str
     member: str
@@ -193,11 +228,18 @@ class MasterFacts(Frozen):
     units_sha256: str
     etcd_version: str = ""
     cluster_id: str = ""
-    members: tuple[str, ...] = ()  # peer URLs in the running cluster, also of members that have not started yet
+    members: tuple[str, ...] = ()
 
 
 class Estimate(Frozen):
-    """The estimated bytes to upload and to keep on the hosts, and the estimated outage and total duration."""
+    """The estimated size and duration of a run.
+
+    Attributes:
+        upload_bytes: How much the laptop uploads.
+        kept_bytes: The size of the old data that stays on the masters for a rollback.
+        outage_s: How long the control plane is down.
+        total_s: How long the whole run takes.
+    """
 
     upload_bytes: int
     kept_bytes: int
@@ -209,12 +251,22 @@ class Plan(Frozen):
     """Everything that a run will do, as data. A run executes its plan and nothing else.
 
     Attributes:
-        undoes: The run that this plan undoes, finishes or takes over.
+        undoes: The id of the run that this plan undoes, cleans up after, or takes over from.
         token: The etcd cluster token of the manual strategy.
-        bump: The revision bump of the manual strategy, if there is one.
+        tool: The etcd or etcdutl binary that the operator supplies, if any.
+        bump: The amount by which the manual strategy increases etcd's revision, or None for no increase.
         members: The peer URLs of the restored cluster's members, by member name.
-        relay: How the masters can send files to each other, if that was examined.
-        lost: What the run will lose, in words for the operator.
+        relay: How the masters can send files to each other, or None if that was not examined.
+        run: The id of the run that executes this plan.
+        tool_version: The version of `orchestrator` that made the plan. It is unrelated to ``tool``.
+        tool_build: The digest of that version's source code and templates.
+        snapshot_path: The location from which the snapshot was read.
+        facts: The facts of each master on which the plan depends.
+        overrides: The names of the preflight checks that the operator has overridden.
+        host_keys: The SSH host key of each host at planning time.
+        findings: The results of the preflight checks.
+        lost: What the run will lose, such as data or redundancy, in sentences for the operator.
+        cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         volumes: The persistent volumes in the snapshot.
         files: The text of every script that the plan runs, by file name.
     """
@@ -269,13 +321,16 @@ class Plan(Frozen):
         return self.format != MIGRATED_FORMAT
 
     def with_stored_bytes(self, text: bytes) -> Self:
-        """Return a copy that remembers the bytes it was read from. Hosts and journals identify it by their sha256."""
+        """Return a copy that remembers ``text``, the bytes from which the plan was read.
+
+        Hosts and journals identify a plan by the sha256 of those bytes.
+        """
         plan = self.model_copy()
         plan._stored = b"" if text == self.text else text
         return plan
 
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
-        """Return a copy. The stored bytes do not describe a changed plan, so a copy drops them."""
+        """Return a copy without the stored bytes, because those bytes would not describe a changed plan."""
         plan = super().model_copy(update=update, deep=deep)
         plan._stored = b""
         return plan
@@ -301,7 +356,7 @@ class Plan(Frozen):
     def predicted_ids(self) -> ClusterIds:
         """The cluster and member ids after the restore, computed from the peer URLs and the cluster token.
 
-        The token is the run's own if it has one, and otherwise the one in the manifests.
+        The token is the plan's ``token`` if that is set, and otherwise the token in etcd's configuration.
         """
         token = self.token or next((fact.token for fact in self.facts), "")
         return predict_ids({name: urls.split(",") for name, urls in self.members.items()}, token)
@@ -326,7 +381,7 @@ class Plan(Frozen):
 
 
 class ToolFile(Frozen):
-    """An etcd or etcdutl binary that the operator supplies. ``version`` is empty if it does not run on the laptop."""
+    """An etcd or etcdutl binary that the operator supplies. ``version`` is empty if the laptop cannot run it."""
 
     path: str
     sha256: str

@@ -13,9 +13,10 @@ class Proof:
     The proof of a whole restore has the snapshot's revision and hash, and no ``compacted_revision``.
 
     Attributes:
+        compacted_revision: The revision of the member's last compaction, on which the hash also depends.
         members: In the proof of a whole restore, the proof of each member, by host.
-        late: The hosts that were verified by comparison with the other members, each with the reason why its hash at
-            the snapshot's revision was not available.
+        late: For each host whose hash at the snapshot's revision was unavailable, the reason. These hosts were verified
+            by comparison with the other members instead.
     """
 
     cluster_id: str
@@ -26,7 +27,10 @@ class Proof:
     late: Mapping[str, str] = field(default_factory=dict)
 
     def as_texts(self) -> dict[str, str]:
-        """Return the flat form for the journal and the JSON output, in which a member's keys are `HOST NAME`."""
+        """Return the proof as a flat mapping of strings, for the journal and the JSON output.
+
+        The key of a member's value is the host and the field's name, such as `master-1 hash_kv`.
+        """
         texts = {"cluster_id": self.cluster_id, **self._hash_texts()}
         for host, member in self.members.items():
             late = {"late": self.late[host]} if host in self.late else {}

@@ -11,12 +11,15 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class RestoredState:
-    """The state that every restored member must report, computed from the snapshot and the revision bump.
+    """The state that every restored etcd member must report.
+
+    It is computed from the snapshot and, if the restore increases etcd's revision, from that revision bump.
 
     Attributes:
         compacted_revision: The revision of the last compaction, or -1 if there was none.
-        cluster_id: The expected cluster id. It is empty if the vendor's agent picks the cluster token, because the id
-            is then unpredictable.
+        hash_kv: etcd's hash of all keys (HashKV) at ``revision``.
+        cluster_id: The expected cluster id. It is empty if Kublr's node agent does the restore, because the agent picks
+            the cluster token and the id is then unpredictable.
     """
 
     revision: int
@@ -25,7 +28,7 @@ class RestoredState:
     cluster_id: str = ""
 
     def as_texts(self) -> dict[str, str]:
-        """Return the values as strings, which is how a probe in a plan stores them."""
+        """Return the values as strings, which is the form in which a plan stores them."""
         texts = {name: str(getattr(self, name)) for name in ("revision", "compacted_revision", "hash_kv")}
         return texts | ({"cluster_id": self.cluster_id} if self.cluster_id else {})
 

@@ -1,4 +1,4 @@
-"""The named values that a script takes: parsing their declaration, and binding and assigning them.
+"""The named values that a host script takes, from their declaration to the shell lines that assign them.
 
 A script declares its values in its opening comment, for example `# values: folder [owner] units...`. Here `folder` is
 required, `owner` is optional, and `units` is a list, which the script reads as `"$@"`. A script has at most one list.
@@ -72,8 +72,8 @@ def bind_values(file: str, text: str, values: ScriptValues) -> tuple[dict[str, s
 
 
 SAFE_ECHO = """echo() { printf '%s\\n' "$*"; }\n"""
-"""A shell function that replaces `echo`. dash's `echo` turns a literal \\n in a value into a newline, so a crafted
-name could add lines to a file."""
+"""A shell function that replaces `echo`. The `echo` of dash turns a backslash and an `n` in a value into a newline, so
+a crafted name could add lines to a file."""
 
 
 def shell_assignments(values: Mapping[str, str]) -> str:

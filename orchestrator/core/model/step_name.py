@@ -1,8 +1,13 @@
 """The names of phases and steps.
 
-A step's name is `phase.verb`, or `phase.verb.part` if a host has several steps of that kind. Its id is the name and the
-host, for example `stop.hold/master-2`, `stop.unit.docker/master-2` or `release.remove.3/master-2`. The step's marker on
-the host has the same name, so the markers show which steps have started there.
+A step is one action on one host. Its name is `phase.verb`, or `phase.verb.part` if a host has several steps of that
+kind. Its id is the name and the host, for example `stop.hold/master-2`, `stop.unit.docker/master-2` or
+`release.remove.3/master-2`. A host records each step in a marker, a directory with the step's name, so the markers show
+which steps have started there.
+
+A run is one execution of a plan. A claim is the file that reserves a master for one run. A hold (systemd drop-ins and a
+file) keeps stopped services from starting, even after a reboot. On Kublr, a file named restore.db schedules a restore
+for the next start of etcd's pod.
 """
 
 from __future__ import annotations
@@ -13,89 +18,89 @@ from enum import StrEnum
 class PhaseName(StrEnum):
     """The phases that a plan can have, in their usual order."""
 
-    CLAIM = "claim"
-    SAFEGUARD = "safeguard"
-    STAGE = "stage"
-    RESOLVE = "resolve"
-    STOP = "stop"
-    DOWN = "down"
-    KEEP = "keep"
-    COMMIT = "commit"
-    VOLUMES = "volumes"
-    START = "start"
-    API = "api"
-    WORKERS = "workers"
-    RELEASE = "release"
+    CLAIM = "claim"  # reserve the masters for this run
+    SAFEGUARD = "safeguard"  # take a safety snapshot of the live cluster
+    STAGE = "stage"  # copy the snapshot to the masters, and prepare it there
+    RESOLVE = "resolve"  # make the peers' names resolve
+    STOP = "stop"  # set the hold, and stop the API servers and controllers
+    DOWN = "down"  # stop etcd
+    KEEP = "keep"  # set the old data aside
+    COMMIT = "commit"  # make the plan's main change; in a restore, make etcd's next start use the snapshot
+    VOLUMES = "volumes"  # restore the persistent volumes
+    START = "start"  # start etcd, and verify its data
+    API = "api"  # start the API servers and controllers
+    WORKERS = "workers"  # restart the workers
+    RELEASE = "release"  # clean up, and remove the claims
 
 
 class StepName(StrEnum):
     """Every step name that a plan can have, without the `.part` suffix."""
 
-    CLAIM_TAKE = "claim.take"
-    CLAIM_GIVE_BACK = "claim.give-back"  # not in a plan: an attempt runs it if it could not claim every host
-    SAFEGUARD_TAKE = "safeguard.take"
-    SAFEGUARD_COPY = "safeguard.copy"
-    STAGE_PUSH = "stage.push"
+    CLAIM_TAKE = "claim.take"  # write the claim
+    CLAIM_GIVE_BACK = "claim.give-back"  # remove the claim if not every host could be claimed; never in a plan
+    SAFEGUARD_TAKE = "safeguard.take"  # take the safety snapshot
+    SAFEGUARD_COPY = "safeguard.copy"  # copy the safety snapshot to a second master
+    STAGE_PUSH = "stage.push"  # send the snapshot, or the archive of `put-back`, to the host
     STAGE_COPY = "stage.copy"  # replaces stage.push on the host that already has the snapshot
-    STAGE_TOOL = "stage.tool"
-    STAGE_ETCD = "stage.etcd"
-    STAGE_RESTORE = "stage.restore"
-    STAGE_UNPACK = "stage.unpack"
-    RESOLVE_HOSTS = "resolve.hosts"
-    STOP_HOLD = "stop.hold"
-    STOP_PODS = "stop.pods"
-    STOP_UNIT = "stop.unit"  # the part is the unit
-    STOP_PROCESSES = "stop.processes"
-    DOWN_LAST = "down.last"
-    DOWN_PODS = "down.pods"
-    DOWN_PROCESSES = "down.processes"
-    DOWN_UNIT = "down.unit"  # the part is the unit
-    KEEP_COPY = "keep.copy"
-    KEEP_ASIDE = "keep.aside"
-    COMMIT_DISARM = "commit.disarm"
-    COMMIT_MEND = "commit.mend"
-    COMMIT_SCHEDULE = "commit.schedule"
-    COMMIT_PLACE = "commit.place"
-    COMMIT_MEMBERS = "commit.members"
-    COMMIT_JOIN = "commit.join"
-    COMMIT_REINIT = "commit.reinit"
-    COMMIT_SET_TIMER = "commit.set-timer"
-    COMMIT_END_TIMER = "commit.end-timer"
-    COMMIT_SWAP = "commit.swap"
-    COMMIT_UNPLACE = "commit.unplace"
-    COMMIT_UNSCHEDULE = "commit.unschedule"
-    COMMIT_PUTBACK = "commit.putback"
-    COMMIT_FILES = "commit.files"
-    COMMIT_OLD_FILES = "commit.old-files"  # undoes commit.files
-    VOLUMES_HOOK = "volumes.hook"
-    VOLUMES_PAUSE = "volumes.pause"
-    VOLUMES_UNDO = "volumes.undo"
-    START_LIFT = "start.lift"
-    START_ADMIT = "start.admit"
-    START_SERVICES = "start.services"
-    START_PROMOTE = "start.promote"  # runs on a healthy master, not on the one that joins
-    START_ANSWERS = "start.answers"
-    START_DISARM = "start.disarm"
-    API_LIFT = "api.lift"
-    API_ADMIT = "api.admit"
-    API_SERVICES = "api.services"
-    API_PROVEN = "api.proven"
-    API_CLEAR_ALARMS = "api.clear-alarms"
-    API_START = "api.start"
-    API_WAIT = "api.wait"
-    API_CONTROLLERS = "api.controllers"
-    WORKERS_PODS = "workers.pods"  # on a master
-    WORKERS_RESTART = "workers.restart"
+    STAGE_TOOL = "stage.tool"  # copy etcdutl, or an etcd binary that the operator supplies
+    STAGE_ETCD = "stage.etcd"  # provide an etcd binary for `join`
+    STAGE_RESTORE = "stage.restore"  # restore the snapshot into a directory beside the live data
+    STAGE_UNPACK = "stage.unpack"  # unpack the archive of `put-back`
+    RESOLVE_HOSTS = "resolve.hosts"  # add the peers to the hosts file
+    STOP_HOLD = "stop.hold"  # set the hold
+    STOP_PODS = "stop.pods"  # move the manifests of the API server and the controllers away
+    STOP_UNIT = "stop.unit"  # stop a systemd unit; the part is the unit's name
+    STOP_PROCESSES = "stop.processes"  # wait for the API server and the controllers to exit, or kill them
+    DOWN_LAST = "down.last"  # delay the leader, so that it stops last
+    DOWN_PODS = "down.pods"  # move etcd's manifest away
+    DOWN_PROCESSES = "down.processes"  # wait for etcd to exit, or kill it
+    DOWN_UNIT = "down.unit"  # stop a systemd unit; the part is the unit's name
+    KEEP_COPY = "keep.copy"  # set the old data aside, and leave a copy in its place
+    KEEP_ASIDE = "keep.aside"  # set the old data aside
+    COMMIT_DISARM = "commit.disarm"  # rename a restore.db that an earlier run has left
+    COMMIT_MEND = "commit.mend"  # copy the snapshot again if the host's copy is damaged
+    COMMIT_SCHEDULE = "commit.schedule"  # make Kublr's agent write restore.db
+    COMMIT_PLACE = "commit.place"  # rename the restored data into place
+    COMMIT_MEMBERS = "commit.members"  # remove a member from the cluster, and add it as a new member
+    COMMIT_JOIN = "commit.join"  # run a temporary etcd that joins and copies the cluster's data
+    COMMIT_REINIT = "commit.reinit"  # tell Kublr's etcd pod to delete its data and rejoin
+    COMMIT_SET_TIMER = "commit.set-timer"  # install the timers of scheduled backups
+    COMMIT_END_TIMER = "commit.end-timer"  # remove the timers of scheduled backups
+    COMMIT_SWAP = "commit.swap"  # in a rollback, swap the current data for the old data
+    COMMIT_UNPLACE = "commit.unplace"  # undo commit.place and keep.aside
+    COMMIT_UNSCHEDULE = "commit.unschedule"  # undo commit.schedule
+    COMMIT_PUTBACK = "commit.putback"  # undo keep.copy; unrelated to the `put-back` command
+    COMMIT_FILES = "commit.files"  # install the files of `put-back`
+    COMMIT_OLD_FILES = "commit.old-files"  # undo commit.files
+    VOLUMES_HOOK = "volumes.hook"  # run the operator's command that restores the persistent volumes
+    VOLUMES_PAUSE = "volumes.pause"  # wait until the operator has restored or reverted the persistent volumes
+    VOLUMES_UNDO = "volumes.undo"  # run the operator's command that undoes volumes.hook
+    START_LIFT = "start.lift"  # lift the hold
+    START_ADMIT = "start.admit"  # move etcd's manifest back
+    START_SERVICES = "start.services"  # start the systemd units that run etcd
+    START_PROMOTE = "start.promote"  # promote a learner; runs on a healthy master, not on the master that joins
+    START_ANSWERS = "start.answers"  # wait until the member responds on its peer port
+    START_DISARM = "start.disarm"  # rename a restore.db that is left after the restore
+    API_LIFT = "api.lift"  # like start.lift, for a host that starts only in the api phase
+    API_ADMIT = "api.admit"  # like start.admit, for such a host
+    API_SERVICES = "api.services"  # like start.services, for such a host
+    API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
+    API_CLEAR_ALARMS = "api.clear-alarms"  # clear the etcd alarms that came with the snapshot
+    API_START = "api.start"  # start the API server
+    API_WAIT = "api.wait"  # give the API server time to become ready
+    API_CONTROLLERS = "api.controllers"  # start the controller-manager and the scheduler
+    WORKERS_PODS = "workers.pods"  # on a master, restart the containers that predate the restore
+    WORKERS_RESTART = "workers.restart"  # restart or reboot a worker
     RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers
-    RELEASE_HOLD = "release.hold"
-    RELEASE_HOSTS = "release.hosts"
-    RELEASE_UNSTAGE = "release.unstage"
-    RELEASE_UNJOIN = "release.unjoin"
-    RELEASE_REMOVE = "release.remove"  # the part is a number: one step for each path
-    RELEASE_UNKEEP = "release.unkeep"
-    RELEASE_OLD_FILES = "release.old-files"
-    RELEASE_CLAIM = "release.claim"
-    RELEASE_HOST = "release.host"
+    RELEASE_HOLD = "release.hold"  # remove the hold's drop-ins
+    RELEASE_HOSTS = "release.hosts"  # remove the run's lines from the hosts file
+    RELEASE_UNSTAGE = "release.unstage"  # delete the files of the stage phase
+    RELEASE_UNJOIN = "release.unjoin"  # delete the temporary files of an unfinished `join`
+    RELEASE_REMOVE = "release.remove"  # delete one path that a run has left; the part is a serial number
+    RELEASE_UNKEEP = "release.unkeep"  # delete the old data that the keep phase set aside
+    RELEASE_OLD_FILES = "release.old-files"  # delete the files that commit.files set aside
+    RELEASE_CLAIM = "release.claim"  # remove the claim
+    RELEASE_HOST = "release.host"  # remove the claim, in a run that undoes or cleans up after another run
 
     @property
     def starts_outage(self) -> bool:
@@ -104,7 +109,7 @@ class StepName(StrEnum):
 
     @property
     def is_optional(self) -> bool:
-        """Whether the host's next steps must run even if this one fails, because they start services."""
+        """Whether the host's next steps must run even if this step fails, because those steps start services."""
         return self in (StepName.API_CLEAR_ALARMS, StepName.API_WAIT)
 
 
@@ -114,12 +119,13 @@ def step_name_with_part(name: StepName, part: str) -> str:
 
 
 def step_name(text: str) -> StepName | None:
-    """Return the StepName for the name of a step or a marker, ignoring its part. Return None if it is unknown."""
+    """Return the StepName for the name of a step or a marker, ignoring any `.part`, or None if the name is unknown."""
     phase, _, rest = text.partition(".")
     name = f"{phase}.{rest.partition('.')[0]}"
     if name in tuple(StepName):
         return StepName(name)
-    return StepName.STOP_UNIT if phase == PhaseName.STOP and rest else None  # e244001 named the step `stop.UNIT`
+    # The old release e244001 named the step `stop.UNIT` instead of `stop.unit.UNIT`.
+    return StepName.STOP_UNIT if phase == PhaseName.STOP and rest else None
 
 
 def step_phase(text: str) -> PhaseName | None:

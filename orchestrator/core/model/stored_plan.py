@@ -1,4 +1,7 @@
-"""Parsing of stored plans, including those of earlier releases."""
+"""Parsing of stored plans, including those of earlier releases.
+
+Only the plans of the old release e244001 (named after its commit) have a different layout and need conversion.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +16,13 @@ _ARGUMENT_NAMES = {
     "swap.sh": ("data", "member", "kept", "aside"),
     "hosts.sh": ("verb", "hosts"),
 }
-"""Names for the positional script arguments of release e244001, as far as reports and undo plans look them up."""
+"""The names for each script's positional arguments in release e244001. Only those that are still read are named."""
 
 
 def parse_plan(text: bytes) -> Plan:
-    """Parse a stored plan, which keeps its original bytes. Raises FormatError."""
+    """Parse a stored plan. The result remembers the original bytes, whose hash identifies it. Raises FormatError."""
     document = load_stored(text, PLAN_FORMAT)
-    if document["format"] == 1 and "members" not in document:  # e244001 used number 1 for an earlier shape
+    if document["format"] == 1 and "members" not in document:  # e244001 also wrote format 1, but without `members`
         try:
             _migrate(document)
         except (KeyError, TypeError, AttributeError) as error:
@@ -28,7 +31,7 @@ def parse_plan(text: bytes) -> Plan:
 
 
 def _migrate(plan: dict[str, Any]) -> None:
-    """Convert a plan of release e244001 in place, far enough to show and undo its run."""
+    """Convert a plan of release e244001 in place, far enough that the plan can be shown and its changes undone."""
     steps = [step for phase in plan["phases"] for step in phase["steps"]]
     for action in (step["act"] for step in steps if step["act"]["kind"] == "script"):
         action["values"] = dict(zip(_ARGUMENT_NAMES.get(action["file"], ()), action["args"], strict=False))

@@ -1,1 +1,1 @@
-"""Planners, which turn the inventory and the hosts' facts into phases of steps."""
+"""Planners, which turn the inventory and the facts gathered from the hosts into the phases and steps of a plan."""

@@ -1,4 +1,8 @@
-"""The aided strategy: the run schedules a restore, and the vendor's agent performs it when etcd's pod starts.
+"""The aided strategy, in which this tool schedules a restore and Kublr's agent performs it when etcd's pod starts.
+
+Kublr is "the vendor", and its agent is the service that manages each node. A restore is scheduled by leaving the
+snapshot as `restore.db` in etcd's data directory. A run is one execution of a plan. While the run works on the data, a
+hold (systemd drop-ins and a file) keeps the stopped services from starting.
 
 Source: the vendor's page "Aided restoration of a snapshot".
 """
@@ -24,7 +28,13 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class AidedStrategy:
-    """The ``Strategy`` that leaves the restore itself to the vendor's agent."""
+    """The ``Strategy`` that leaves the restore itself to the vendor's agent.
+
+    Attributes:
+        origin: The location of the snapshot, if it is already on a master.
+        needs_peer_names: Whether the peers' names must resolve before the snapshot is copied to the masters.
+        titles: The phase titles that differ from the defaults.
+    """
 
     snapshot: SnapshotFacts
     distro: Distro
@@ -35,7 +45,7 @@ class AidedStrategy:
 
     @property
     def expected(self) -> RestoredState:
-        """The state that restored members must report. The vendor picks the token, so the cluster id is unknown."""
+        """The state that restored members must report. It has no cluster id: the agent picks the cluster token."""
         return restored_state(self.snapshot)
 
     def stage_steps(self, master: Master) -> Iterable[Step]:
@@ -61,7 +71,7 @@ class AidedStrategy:
         )
 
     def commit_steps(self, master: Master) -> Iterable[Step]:
-        """Yield the steps that replace a damaged copy of the snapshot, and then schedule the restore."""
+        """Yield the steps that copy the snapshot again if the master's copy is damaged, and schedule the restore."""
         title = "copy the snapshot again, if the copy is damaged"
         recopy = push_step(StepName.COMMIT_MEND, master, self.snapshot, title, self.origin)
         yield recopy.model_copy(update={"done_if": probe_one(master, self.staged_query(master)), "repairs": True})
@@ -70,7 +80,7 @@ class AidedStrategy:
             host=master.name,
             title="schedule the restore for the next start of etcd",
             act=self.distro.schedule_restore(master.host, master.facts, master.snapshot_path, self.snapshot.sha256),
-            done_if=probe_one(master, self.in_place_query(master)),  # a power cut may have removed the file since
+            done_if=probe_one(master, self.in_place_query(master)),  # a power cut may have removed restore.db
             rerunnable=True,
             undo="rename restore.db away",
         )
@@ -90,7 +100,10 @@ class AidedStrategy:
         return {"path": f"{master.etcd.data}/restore.db", "sha256": self.snapshot.sha256}
 
     def steps_after_proof(self, master: Master) -> Iterable[Step]:
-        """Yield the step that renames a leftover restore.db, so that the next start does not restore it again."""
+        """Yield the step that renames a leftover restore.db once the member is verified to have the snapshot's data.
+
+        Otherwise the next start of the pod would restore the snapshot again.
+        """
         yield script_step(
             StepName.START_DISARM,
             master,

@@ -1,6 +1,7 @@
-"""The steps and the barrier of the api phase, in which each host starts its API server and then its controllers.
+"""The api phase, in which each host starts its API server and then its controllers.
 
-A host's steps are sent in one SSH call and run detached, so the controllers start even if the laptop disconnects.
+The phase ends with a barrier: a read-only check (a probe) that every host must pass. A host's steps are sent in one SSH
+call and run detached, so the controllers start even if the operator's laptop disconnects.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ from orchestrator.core.proof.api_queries import API_READY_SCRIPT
 class ApiStartPlanner:
     """The planner for starting API servers and controllers.
 
-    ``stopped_by`` is the run that stopped them. It is empty if ``run`` stopped them itself.
+    Attributes:
+        run: The id of the run (one execution of a plan) that starts them.
+        stopped_by: The id of the run that stopped them, or empty if ``run`` stopped them itself.
     """
 
     distro: Distro
@@ -31,9 +34,10 @@ class ApiStartPlanner:
     stopped_by: str = ""
 
     def steps(self, machine: Master | ApiHost, *, wait_for_ready: bool = True) -> Iterable[Step]:
-        """Yield the steps that start the components which do not start together with etcd.
+        """Yield the steps that start the API server and the controllers, unless those start together with etcd.
 
-        With ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
+        On a host without etcd, the first step lifts the hold that has kept the host's units from starting. With
+        ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
         """
         host, facts, stopped_by = machine.host, machine.facts, self.stopped_by or self.run
         if isinstance(machine, ApiHost):
@@ -47,12 +51,15 @@ class ApiStartPlanner:
             yield call_step(StepName.API_CONTROLLERS, machine, "start controller-manager and scheduler", controllers)
 
     def barrier(self, machines: Iterable[Master | ApiHost]) -> Probe | None:
-        """Return the probe for ready API servers and running controllers, or None if there is no API server."""
+        """Return the probe that waits until the API servers are ready and the controllers run.
+
+        Return None if none of the hosts has an API server.
+        """
         queries = tuple(self._ready_query(machine) for machine in machines if machine.facts.api.is_installed)
         return Probe(looks=queries, wait_s=timeouts.READY_WAIT_S) if queries else None
 
     def start_step_dir(self, machine: Master | ApiHost) -> str:
-        """Return the marker directory of the step that allows the host's API server to start again."""
+        """Return the directory in which the host records the step that allows its API server to start again."""
         starts_separately = self.distro.start_api(machine.host, machine.facts, self.run)
         return step_dir(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
 

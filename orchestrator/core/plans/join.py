@@ -1,8 +1,8 @@
 """The plan that lets one new or failed member join the cluster and copy the data of the other members.
 
-The other members keep serving throughout. If the distribution has a vendor's agent, the agent replaces the member on
-request. Otherwise the plan removes the member, sets its data aside, adds it again and starts it (see ``rejoin.py``).
-Only the joining member's own data is discarded, and the other members have a copy of that data.
+The other members keep serving throughout. On Kublr, the plan asks Kublr's node agent to replace the member. On other
+distributions, the plan removes the member, sets its data aside, adds it again and starts it (see ``rejoin.py``). Only
+the joining member's own data is discarded, and the other members have a copy of that data.
 """
 
 from __future__ import annotations
@@ -24,7 +24,14 @@ from orchestrator.core.plans.steps import claim_phase, equal_data_probe, probe_o
 
 @dataclass(frozen=True, slots=True)
 class JoinPlanner:
-    """The planner for joining the member on ``host``. ``etcd_binary`` is a binary that the operator supplies."""
+    """The planner for joining one member to the cluster.
+
+    Attributes:
+        run: The id of the run, which is one execution of the plan.
+        laptop: The name of the operator's machine, which is recorded on each master that the run reserves.
+        host: The name of the master whose member joins.
+        etcd_binary: The etcd binary that the operator supplies, if any.
+    """
 
     inventory: Inventory
     facts_by_host: Mapping[str, HostFacts]
@@ -60,8 +67,8 @@ class JoinPlanner:
 
     @property
     def _joining(self) -> Master:
-        (failed,) = (master for master in self._masters if master.name == self.host)
-        return failed
+        (joining,) = (master for master in self._masters if master.name == self.host)
+        return joining
 
     @property
     def _healthy_peers(self) -> tuple[Master, ...]:
@@ -69,6 +76,7 @@ class JoinPlanner:
         return tuple(master for master in self._masters if master.name != self.host and master.facts.member.has_quorum)
 
     def _agent_phase(self) -> Phase:
+        """Return the phase in which Kublr's agent deletes the member's data and lets the member rejoin."""
         master = self._joining
         data = master.etcd.data
         values = {"state": master.state, "run": master.run, "data": data}
@@ -87,6 +95,7 @@ class JoinPlanner:
 
     @property
     def _equal_data_probe(self) -> Probe:
+        """The check that all members have equal data, and the cluster id that the other members report."""
         cluster_ids = {
             facts.member.live.cluster_id
             for name, facts in self.facts_by_host.items()

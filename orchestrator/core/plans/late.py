@@ -1,7 +1,10 @@
 """Selection of the restore phases in which a quorum may continue without a late master.
 
-A master is late if it is unreachable, fails or is too slow. `core.runs.late` applies this selection during a run. Only
-the manual strategy allows late masters: its restored cluster has a new id, so an old member can never join it.
+A master is late if it is unreachable, fails or is too slow. The restore then continues on the other masters, and
+`resume` restores the late master afterwards. `core.runs.late` applies this selection while a plan is executed.
+
+Only the manual strategy, which restores with etcd's own tool, allows late masters. It gives the restored cluster a new
+id, so an old member can never join that cluster.
 
 From the start phase on, continuing is always safe. Every master has the restored data, and none of its old control
 plane is running, so a late master can only stay down or join the others.
@@ -10,8 +13,8 @@ Before the start phase, a late master's old etcd and old API server may still be
 master is self-contained, which means that its API server uses only the local etcd, and its controllers use only the
 local API server. The old etcd has no quorum, so it accepts no writes. The old API server fails /readyz, although it
 still serves reads from its cache. If a master is not self-contained, its old caches would mix with the restored data,
-and its old controllers would write to the restored cluster. In that case, the run waits for all masters until the
-barrier of the commit phase has confirmed that those processes are gone.
+and its old controllers would write to the restored cluster. In that case, the restore waits for all masters until the
+final check of the commit phase, which puts the restored data in place, has confirmed that those processes are gone.
 """
 
 from __future__ import annotations
@@ -37,9 +40,13 @@ def mark_quorum_phases(
 ) -> tuple[Phase, ...]:
     """Return the phases of a manual restore, with ``by_quorum`` set on those that may run without a late master.
 
-    The phases before the start also require a revision bump and an empty volumes phase. Without a bump, a client that
-    has read from an old API server would never list its objects again. Persistent volumes are restored while all
-    masters are down, which cannot be repeated later for one master.
+    The phases from stop to commit allow a late master only if all three of these conditions are met:
+
+    - All masters are self-contained.
+    - The restore bumps etcd's revision (``has_bump``). Without a bump, a client that has read from an old API server
+      would never list its objects again.
+    - The restore leaves the persistent volumes alone. They are restored while all masters are down, which cannot be
+      repeated later for one master.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
     can_start_early = has_bump and not has_volumes and _are_self_contained(inventory, masters)
@@ -69,7 +76,7 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
 
 
 def _is_self_contained(master: Master) -> bool:
-    """Return whether the master's API server uses only the local etcd, and its controllers only that API server."""
+    """Return whether the master's API server uses only the local etcd, and its controllers use only that API server."""
     facts, etcd = master.facts, master.etcd
     member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
     return _are_local(facts.api.etcd_servers, member_address, url_port(etcd.client_url), facts) and all(
@@ -79,7 +86,7 @@ def _is_self_contained(master: Master) -> bool:
 
 def _api_server_urls(part: ControlPlaneComponent, facts: HostFacts) -> Sequence[str]:
     flags = dict(flag for pod in facts.pods if pod.part is part for flag in pod.flags)
-    if "master" in flags:  # it overrides the kubeconfig
+    if "master" in flags:  # --master overrides the kubeconfig
         return [flags["master"]]
     return [url for path, url in facts.needs.servers if path == flags.get("kubeconfig")]
 

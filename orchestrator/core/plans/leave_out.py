@@ -1,13 +1,14 @@
-"""Removal of lost masters from a plan, so that its run can continue without them.
+"""Removal of lost masters from a plan, so that the plan's execution (its run) can continue without them.
 
 The run keeps its id. Finished steps stay finished, and the remaining steps run only on the remaining masters. This is
-safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk.
-Before the start phase, the remaining masters agree on the snapshot among themselves. After that phase, they are a
-quorum. If a left-out master boots anyway before the run has started it, its services are still held down. If too few
-masters remain for a quorum, the run can only be undone, and a new run then restores exactly the remaining masters.
+safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk. Before
+the start phase, the remaining masters only need to agree with each other on the snapshot. After that phase, they are a
+quorum. If a left-out master boots anyway before the run has started its etcd, the run's systemd drop-ins still keep its
+services down. If too few masters remain for a quorum, the run can only be undone, and a new run then restores exactly
+the remaining masters.
 
-Do not reword the notes that this module writes into phases. A plan that an earlier release has reduced is compared
-with the plan that this release computes.
+Do not reword the notes that this module writes into phases. A resumed run compares the reduced plan on the hosts, which
+an earlier release may have written, with the reduced plan that this release computes.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def refuse_minority(plan: Plan, way_out: NextStep) -> None:
 def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
     """Remove the quorum waits and worker restarts from an abort or a rollback that has too few masters for a quorum.
 
-    Such an undo only frees the masters for a new restore. The phases of any other plan are returned unchanged.
+    Such a plan only frees the masters for a new restore. The phases of any other plan are returned unchanged.
     """
     if kind not in ("abort", "rollback") or len(inventory.masters) > len(inventory.left_out):
         return phases
@@ -99,7 +100,7 @@ def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -
 def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
     step = with_hook_masters(step, masters)
     if step.host in gone:
-        # The first master only stores the markers of pauses and laptop hooks, so another master can take its place.
+        # A pause or a hook on the laptop uses its master only to record its result, so any other master will do.
         return _move_to_host(step, masters[0]) if isinstance(step.act, Pause | LocalHook) else None
     return step.model_copy(
         update={"requires": _reduce_probe(step.requires, gone), "done_if": _reduce_probe(step.done_if, gone)},

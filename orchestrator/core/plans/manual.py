@@ -1,10 +1,14 @@
 """The manual strategy: etcdutl restores into a directory beside the live data, and two renames swap it in.
 
-The restore itself is the slow part, and runs while the old etcd still serves. Every run has its own cluster token. If
-an old member starts again, it therefore has a different cluster id, and the restored members reject it (etcd 3.5,
-server/etcdserver/api/rafthttp/http.go).
+The strategy is fully automatic; its name comes from Kublr's documentation. The restored data is called "staged" until
+it is renamed into place. While the data is swapped, a hold (systemd drop-ins and a file) keeps the stopped services
+from starting.
 
-Sources: the vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
+The restore itself is the slow part, and happens while the old etcd still serves. Every run (one execution of a plan)
+has its own cluster token. If an old member starts again, it therefore has a different cluster id, and the restored
+members reject it (etcd 3.5, server/etcdserver/api/rafthttp/http.go).
+
+Sources: Kublr's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
 
 from __future__ import annotations
@@ -35,9 +39,12 @@ class ManualStrategy:
     """The ``Strategy`` that restores the snapshot with etcd's own restore tool.
 
     Attributes:
+        run: The id of the run.
         tool: The etcdutl binary that the operator supplies, if any.
         origin: The location of the snapshot, if it is already on a master.
-        bump: The amount by which the restore raises etcd's revision, if at all.
+        bump: The amount by which the restore increases etcd's revision, or None for no increase.
+        titles: The phase titles that differ from the defaults.
+        needs_peer_names: Whether the peers' names must resolve before the data is staged.
     """
 
     snapshot: SnapshotFacts
@@ -192,7 +199,7 @@ class ManualStrategy:
         )
 
     def in_place_query(self, master: Master) -> Script:
-        """Return the query that checks that the restored data is in place, or that the hold was lifted since."""
+        """Return the query that checks that the restored data is in place, or that the run has lifted the hold."""
         values = {
             "state": master.state,
             "run": self.run,
@@ -204,7 +211,7 @@ class ManualStrategy:
         return query_script("commit/is_placed.sh", values, question)
 
     def committed_query(self, master: Master) -> Script:
-        """Return ``in_place_query``, which already allows for a lifted hold."""
+        """Return ``in_place_query`` unchanged, because that query also passes once the hold is lifted."""
         return self.in_place_query(master)
 
     def steps_after_proof(self, master: Master) -> Iterable[Step]:
@@ -213,5 +220,5 @@ class ManualStrategy:
 
 
 def cluster_token(run: str) -> str:
-    """Return the etcd cluster token that the run restores with."""
+    """Return the etcd cluster token for this run's restore. `kr-` is the prefix of this tool's names on hosts."""
     return f"kr-{run}"

@@ -1,4 +1,8 @@
-"""Hosts as the planners see them, with the paths that a run uses on each."""
+"""Hosts as the planners see them, with the paths that a run uses on each host.
+
+A run is one execution of a plan. What a run creates or sets aside near etcd's data has `kr-RUN` in its name: `kr` marks
+the file as this tool's, and RUN is the run's id.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,14 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 
 @dataclass(frozen=True, slots=True)
 class Master:
-    """A master with its facts, its etcd configuration and the id of the run whose paths the properties return."""
+    """A control plane host with an etcd member.
+
+    Attributes:
+        host: The host's entry in the inventory.
+        facts: What the host has reported about itself.
+        etcd: The configuration of its etcd member.
+        run: The id of the run whose paths the properties return.
+    """
 
     host: Host
     facts: HostFacts
@@ -43,9 +54,9 @@ class Master:
 
     @property
     def kept_path(self) -> str:
-        """The path to which the old member directory is moved.
+        """The path to which the old member directory is moved, so that it is kept for a rollback.
 
-        It is next to the data directory, or inside it if the data directory is a filesystem of its own.
+        The path is next to the data directory, or inside the data directory if that is a filesystem of its own.
         """
         return (
             f"{self.etcd.data}.kr-{self.run}" if self.facts.volume.keeps_beside else f"{self.etcd.data}/.kr-{self.run}"
@@ -61,7 +72,7 @@ class Master:
 
     @property
     def separate_wal_paths(self) -> tuple[str, ...]:
-        """The separate WAL directory and the path to which its files are moved, or nothing without a separate WAL."""
+        """The separate WAL directory and ``kept_wal_path``, or an empty tuple if the WAL is in the data directory."""
         return (self.etcd.wal_dir, self.kept_wal_path) if self.etcd.wal_dir else ()
 
     @property
@@ -72,12 +83,12 @@ class Master:
 
     @property
     def staged_path(self) -> str:
-        """The directory that the manual strategy restores into. It is beside the live data, so a rename suffices."""
+        """The directory into which etcdutl restores. It is beside the live data, so a rename puts it in place."""
         return f"{posixpath.dirname(self.etcd.member_path)}/.kr-{self.run}.staged"
 
     @property
     def staged_wal_path(self) -> str:
-        """The directory that a separate WAL is restored into, or empty if the WAL is in the data directory."""
+        """The directory into which a separate WAL is restored, or empty if the WAL is in the data directory."""
         return f"{self.kept_wal_path}.staged" if self.etcd.wal_dir else ""
 
     @property
@@ -92,10 +103,11 @@ class Master:
 
     @property
     def join_leftovers(self) -> tuple[str, ...]:
-        """The paths that an unfinished join may leave behind.
+        """The paths that an unfinished `join` may leave behind.
 
-        These are the staged WAL, which etcd first creates with the suffix `.tmp` (etcd 3.5, server/storage/wal/wal.go),
-        the temporary etcd's client socket, and the run's copy of the etcd binary.
+        A join runs a temporary etcd process to copy the other members' data. The paths are that process's WAL, which
+        etcd first creates with the suffix `.tmp` (etcd 3.5, server/storage/wal/wal.go), its client socket, and the
+        run's copy of the etcd binary.
         """
         binary = () if self.etcd.program else (self.etcd_binary, f"{self.etcd_binary}.part")
         wal = (self.staged_wal_path, f"{self.staged_wal_path}.tmp") if self.staged_wal_path else ()
@@ -110,7 +122,7 @@ class Master:
 
 @dataclass(frozen=True, slots=True)
 class ApiHost:
-    """A host with an API server and without an etcd member. It is stopped, held and started with the masters."""
+    """A host with an API server and without an etcd member. A run stops and starts it together with the masters."""
 
     host: Host
     facts: HostFacts
@@ -128,7 +140,10 @@ class ApiHost:
 
 @dataclass(frozen=True, slots=True)
 class BareHost:
-    """A host to which `put-back` writes files. It may have no configuration for etcd or the API server yet."""
+    """A host to which `put-back` writes files from a backup archive.
+
+    The host may have no configuration for etcd or the API server yet.
+    """
 
     host: Host
     run: str
@@ -163,7 +178,7 @@ class NamedHost(Protocol):
 
 
 class ClaimableHost(NamedHost, Protocol):
-    """A host that a run claims."""
+    """A host that a run can claim, which reserves the host and locks out other runs."""
 
     @property
     def state(self) -> str:
@@ -182,7 +197,7 @@ def build_api_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
 def build_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
     """Return all masters of the inventory.
 
-    Each must have an etcd configuration. A preflight check blocks the plan if one is unreadable.
+    Every master must have an etcd configuration. A preflight check blocks the plan if a configuration is unreadable.
     """
     masters = []
     for host in inventory.masters:

@@ -1,6 +1,8 @@
-"""The plans that write the masters' files from an archive (`put-back`), and that undo or finish such a run.
+"""The plans of `put-back`, which writes the masters' files from a backup archive, and of its undo and cleanup.
 
-These plans start and stop no service. No file is installed until every master has its files in the run's directory.
+A run is one execution of a plan. It first claims the masters, which locks out other runs. These plans start and stop no
+service. The files are first staged: no file is installed until every master has its files in the run's directory. Files
+that are replaced are set aside under another name, until `finish` deletes them.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ class HostFileSet:
     Attributes:
         archive: The archive that contains the files.
         paths: The paths to write.
-        units: The systemd units that would start the control plane.
+        units: The systemd units that would start the control plane from these files.
         has_labels: Whether the archive has SELinux labels. If not, the files are labelled by the host's policy.
     """
 
@@ -39,7 +41,13 @@ class HostFileSet:
 
 @dataclass(frozen=True, slots=True)
 class PutBackPlanner:
-    """The planner for writing files to hosts. ``changes`` lists only the hosts that receive files."""
+    """The planner for writing files to hosts.
+
+    Attributes:
+        changes: The files to write, by host name. A host that receives no files is not listed.
+        run: The id of the run.
+        laptop: The name of the operator's machine, which is recorded in the claims.
+    """
 
     inventory: Inventory
     changes: Mapping[str, HostFileSet]
@@ -71,7 +79,7 @@ class PutBackPlanner:
     def _stage_steps(self, host: BareHost) -> Iterable[Step]:
         archive = self.changes[host.name].archive
         push = Push(path=host.archive_path, sha256=archive.sha256, size_bytes=archive.size_bytes)
-        done = probe_one(host, _unpacked_query(host))  # a laptop that resumes may lack the archive, or its key
+        done = probe_one(host, _unpacked_query(host))  # a resuming laptop may lack the archive, or the key to it
         yield Step(
             id=f"{StepName.STAGE_PUSH}/{host.name}",
             host=host.name,
@@ -113,7 +121,8 @@ class PutBackUndoPlanner:
     Attributes:
         units: The systemd units that would start the control plane, by host.
         undone: The id of the `put-back` run.
-        run: The id of the new run that undoes or finishes it.
+        run: The id of the new run, which undoes or finishes the `put-back` run.
+        laptop: The name of the operator's machine, which is recorded in the claims.
     """
 
     inventory: Inventory
@@ -167,7 +176,7 @@ class PutBackUndoPlanner:
 
 
 def build_bare_hosts(inventory: Inventory, run: str) -> tuple[BareHost, ...]:
-    """Return the hosts whose files an archive contains: the masters and the API hosts."""
+    """Return the hosts that can have files in an archive: the masters, and the hosts with only an API server."""
     return tuple(BareHost(host, run) for host in inventory.hosts_to_stop)
 
 

@@ -1,14 +1,17 @@
-"""Reconciliation of the hosts' reports of a run: which run is open, and which plan it executes.
+"""Reconciliation of what the hosts report about runs: which run is still open, and which plan it executes.
 
-What a host reports is untrusted. No single host decides what runs on another host or on the laptop:
+A run is one execution of a plan. It claims each master with a file that locks out other runs, and it is open until it
+has released those claims. The laptop is the machine on which this tool runs.
 
-- Only masters are queried. A run copies its plan to every master before it claims the first one, so a run that is
+What a host reports is untrusted. No single host decides what is executed on another host or on the laptop:
+
+- Only masters are queried. A run copies its plan to every master before it claims the first master, so a run that is
   unknown to most masters never started.
 - All masters must report the same plan. If a laptop died while it was removing a lost master from the plan, only some
-  masters have the reduced plan. The operator's `--without` option is then applied to every copy before comparing them.
-- If the plan is unknown to this laptop, it may run only scripts from a release of this tool and hooks from the
-  operator's inventory, and the operator must confirm it. An undo takes only the volume hook from the plan, and uses the
-  scripts of this release.
+  masters have the reduced plan. So the operator's `--without` option is applied to every copy before the comparison.
+- A plan that this laptop does not know needs the operator's confirmation. It may contain only scripts from a release
+  of this tool, and hooks (custom commands) from the operator's inventory. An abort or a rollback takes only the hook
+  for persistent volumes from such a plan, and uses the scripts of this release.
 """
 
 from __future__ import annotations
@@ -39,8 +42,8 @@ def open_runs(claims: Mapping[str, str], runs_by_master: Mapping[str, Collection
     If one run has claimed a majority of the masters, only that run is returned.
 
     Args:
-        claims: The run that has claimed each master.
-        runs_by_master: The runs that each master has a record of.
+        claims: For each claimed master, the id of the run that has claimed it.
+        runs_by_master: For each master, the ids of the runs that are recorded there.
     """
     claiming = {
         run
@@ -54,9 +57,10 @@ def open_runs(claims: Mapping[str, str], runs_by_master: Mapping[str, Collection
 
 
 def median_live_claim(claims: Collection[Claim]) -> Claim | None:
-    """Return the claim with the median heartbeat age, or None if the run may be taken over.
+    """Return the claim with the median heartbeat age, or None if that heartbeat is stale and the run may be taken over.
 
-    At least half of the masters have received a heartbeat as recently as the returned claim has.
+    The laptop that controls a run sends heartbeats to every master. At least half of the masters have a heartbeat that
+    is as recent as that of the returned claim.
     """
     by_age = sorted(claims, key=lambda claim: math.inf if claim.silent_s is None else claim.silent_s)
     median = by_age[(len(by_age) - 1) // 2] if by_age else None
@@ -66,8 +70,9 @@ def median_live_claim(claims: Collection[Claim]) -> Claim | None:
 def agreed_plan(plans_by_host: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
     """Return the plan that all masters report, after removing the masters named in ``without``.
 
-    ``plans_by_host`` has None for a master whose plan is unreadable. A master that the others' plan leaves out may
-    report an older plan, because it has missed the rest of the run. Raises HaltedError if the masters disagree.
+    ``plans_by_host`` has None for a master whose plan is unreadable. A master that is left out of the agreed plan may
+    report an older plan, because that master has missed the rest of the run. Raises HaltedError if the masters
+    disagree.
     """
     reduced = {host: plan and _leave_out_listed(plan, without) for host, plan in plans_by_host.items()}
     for candidate in reduced.values():
@@ -95,7 +100,8 @@ def _leave_out_listed(plan: Plan, names: Collection[str]) -> Plan:
 def _is_same(one: Plan | None, other: Plan | None) -> bool:
     """Return whether two plans do the same thing.
 
-    The field ``lost`` is ignored, because its wording depends on the order in which masters were left out.
+    The warnings in ``Plan.lost`` are ignored, because their wording depends on the order in which masters were left
+    out.
     """
     if one is None or other is None:
         return False
@@ -115,14 +121,17 @@ def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:
 
 
 def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
-    """Return a description of the plan's volume hook if it differs from the hook in the operator's inventory."""
+    """Return a phrase that names the plan's hook for persistent volumes if that hook is not the inventory's.
+
+    Return an empty tuple if the plan has the same hook as the operator's inventory, or no hook.
+    """
     planned = plan.inventory.policies.volumes
     is_foreign = isinstance(planned, VolumesHook) and planned != inventory.policies.volumes
     return ("the inventory's volumes policy",) if is_foreign else ()
 
 
 def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[str, ...]:
-    """Describe everything that the plan would run which comes from neither this tool nor the operator's inventory."""
+    """Describe the plan's scripts, hooks and commands that come from neither this tool nor the operator's inventory."""
     policy = inventory.policies.volumes
     allowed_hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
     foreign = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_genuine(name, text)]
@@ -145,9 +154,9 @@ def _is_our_variable(name: str) -> bool:
 
 
 def credible_records(plan: Plan, records: Mapping[str, Sequence[ActionRecord]]) -> dict[str, tuple[ActionRecord, ...]]:
-    """Return the records, keeping only those of the workers phase for hosts that are workers.
+    """Return each host's records of steps, without those that a worker reports outside the workers phase.
 
-    A worker's markers are evidence only of its own restart, never of the state of the masters.
+    A worker's records are evidence only of its own restart, never of the state of the masters.
     """
     control_plane = {host.name for host in plan.inventory.hosts_to_stop}
     return {

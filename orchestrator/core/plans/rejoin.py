@@ -1,6 +1,8 @@
-"""The phases that rejoin a failed member without a vendor's agent.
+"""The phases that rejoin a failed etcd member on distributions that, unlike Kublr, have no agent to do so.
 
-They remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
+The phases remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
+Meanwhile a hold (systemd drop-ins and a file) keeps the master's services from starting. Most phases end with a
+barrier: a read-only check (a probe) that must pass before the next phase starts.
 
 Most configurations say `--initial-cluster-state=new`, or list only the members that existed when the member first
 joined. With an empty data directory, such a member would create a cluster of its own, and its API server would serve
@@ -43,7 +45,8 @@ class RejoinPlanner:
 
     Attributes:
         failed: The master whose member rejoins.
-        others: The healthy masters. The first of them runs the membership changes.
+        others: The healthy masters. The first of them makes the membership changes.
+        stop_timeout_s: How long a process gets to exit before it is signalled again.
         etcd_binary: The etcd binary that the operator supplies, if any.
     """
 
@@ -102,7 +105,7 @@ class RejoinPlanner:
         )
 
     def api_phases(self) -> tuple[Phase, ...]:
-        """Return the phase that starts the master's API server and controllers, or nothing if it has none."""
+        """Return the phase that starts the master's API server and controllers, or nothing if the master has none."""
         api = ApiStartPlanner(self.distro, self.failed.run)
         steps, barrier = tuple(api.steps(self.failed)), api.barrier((self.failed,))
         return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
@@ -114,7 +117,7 @@ class RejoinPlanner:
     # --- the phases before the start --------------------------------------------------------------------
 
     def _stage(self) -> Phase:
-        """Return the phase that provides an etcd binary, which is copied from the pod's image if none is installed."""
+        """Return the phase that provides an etcd binary: the installed one, the operator's, or one from the image."""
         etcd = self.failed.etcd
         runnable = query_script("stage/is_runnable.sh", self._binary_values(), "etcd can run outside its service")
         barrier = probe_one(self.failed, runnable)
@@ -148,7 +151,7 @@ class RejoinPlanner:
     def _down(self) -> Phase:
         steps = tuple(self.services.down_steps(self.failed))
         title = "stop that master's etcd, and prove that nothing of its control plane is alive"
-        # The other members are running, and the membership changes next. So this barrier must already see it stay down.
+        # The next phases change the membership of a running cluster, so this barrier also checks that etcd stays down.
         return make_phase(PhaseName.DOWN, steps, title=title, barrier=self.services.still_down_probe((self.failed,)))
 
     def _keep(self) -> Phase:
@@ -236,5 +239,5 @@ class RejoinPlanner:
 
     @staticmethod
     def _marker_probe(master: Master, name: str) -> Probe:
-        """Return the probe that checks for a file which an action writes to the run's directory when it finishes."""
+        """Return the probe that checks that the file ``name`` exists, which a step writes when it has finished."""
         return probe_all((master,), lambda host: Exec(argv=("test", "-e", f"{host.run_dir}/{name}")))

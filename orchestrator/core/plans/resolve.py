@@ -15,7 +15,7 @@ from orchestrator.core.plans.steps import make_phase, probe_all, query_script, s
 
 
 def resolve_phase(masters: Sequence[Master], facts_by_host: Mapping[str, HostFacts]) -> Phase:
-    """Return the resolve phase. Its barrier checks that every master resolves every peer to the right address."""
+    """Return the resolve phase. It ends by checking that every master resolves every peer to the right address."""
     names = peer_names({master.name: master.host for master in masters}, facts_by_host)
     steps = tuple(
         script_step(

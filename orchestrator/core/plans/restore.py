@@ -1,4 +1,12 @@
-"""The plan of a restore, built from the inventory and the hosts' facts."""
+"""The plan of a restore, built from the inventory and the facts gathered from the hosts.
+
+`core.runs.phases` lists the phases. These terms are used here:
+
+- A run is one execution of a plan. It claims each master with a file that locks out other runs.
+- A probe is a read-only check on hosts. A barrier is the probe that must pass before the next phase starts.
+- The hold (systemd drop-ins and a file) keeps a host's stopped services from starting, even after a reboot.
+- The proof verifies, by etcd's hash of all keys, that every member has the snapshot's data.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +68,12 @@ def make_strategy(
     origin: HostLocation | None = None,
     bump: Bump | None = None,
 ) -> Strategy:
-    """Create the named strategy for a restore of these masters."""
+    """Create the strategy that gets the snapshot's data into each master's etcd.
+
+    The `manual` strategy restores with etcd's own tool. The `aided` strategy leaves the restore to Kublr's node agent,
+    and ignores ``tool`` (an etcdutl binary that the operator supplies) and ``bump`` (an increase of etcd's revision).
+    ``origin`` is the location of the snapshot, if it is already on a master.
+    """
     if name == "manual":
         return ManualStrategy(snapshot, masters, run, tool, origin, bump)
     return AidedStrategy(snapshot, distro, origin)
@@ -76,9 +89,10 @@ class RestorePlanner:
     """The planner for a restore.
 
     Attributes:
+        strategy: The way in which the snapshot's data gets into each master's etcd.
         run: The id of the run.
         laptop: The name of the operator's machine, which is recorded in the claims.
-        relay: How the masters can forward the snapshot to each other, if that was examined.
+        relay: How the masters can forward the snapshot to each other, or None if that was not examined.
     """
 
     inventory: Inventory
@@ -92,7 +106,7 @@ class RestorePlanner:
     def phases(self) -> tuple[Phase, ...]:
         """Return all phases in the order of ``core.runs.phases``.
 
-        The resolve phase comes before the stage phase if staging needs the peers' names.
+        The resolve phase comes first if the stage phase, which prepares the snapshot's data, needs the peers' names.
         """
         resolve = resolve_phase(self.masters, self.facts_by_host)
         preparation = (resolve, self._stage()) if self.strategy.needs_peer_names else (self._stage(), resolve)
@@ -103,14 +117,16 @@ class RestorePlanner:
             *self.phases_from_stop(),
         )
         expected = self.strategy.expected
-        if not expected.cluster_id:  # the vendor's agent may keep the old cluster id, so no master may be late
+        # Kublr's agent might keep the old cluster id. An old member could then join the restored cluster, so no phase
+        # is allowed to continue without a master.
+        if not expected.cluster_id:
             return phases
         return mark_quorum_phases(
             phases, self.inventory, self.masters, has_bump=expected.revision > self.strategy.snapshot.revision
         )
 
     def phases_from_stop(self) -> tuple[Phase, ...]:
-        """Return the phases from the stop phase on. The undo plans reuse them."""
+        """Return the phases from the stop phase on. The plans for abort and rollback reuse them."""
         return (
             self._stop(),
             self._down(),
@@ -125,7 +141,7 @@ class RestorePlanner:
 
     @property
     def masters(self) -> tuple[Master, ...]:
-        """All masters that are restored."""
+        """The masters that this plan restores."""
         return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
@@ -135,7 +151,7 @@ class RestorePlanner:
 
     @property
     def machines(self) -> tuple[Master | ApiHost, ...]:
-        """All hosts that are stopped and held."""
+        """The masters and the API hosts, which are all hosts whose services this plan stops."""
         return (*self.masters, *self.api_hosts)
 
     @property
@@ -242,7 +258,7 @@ class RestorePlanner:
         yield from self.strategy.steps_after_proof(master)
 
     def _still_quiet_query(self, machine: Master | ApiHost) -> Script:
-        """Return the query that checks that no old API server is running, which would connect to the restored etcd."""
+        """Return the query that checks that no old API server is running. One would connect to the restored etcd."""
         return self.services.quiet_query(
             machine, start_step_dir=ApiStartPlanner(self.distro, self.run).start_step_dir(machine)
         )
@@ -284,8 +300,9 @@ class RestorePlanner:
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 
     def _steps_before_api(self, master: Master) -> Iterable[Step]:
-        # Once the API servers compact etcd, no member can report its hash at the snapshot's revision. This marker is
-        # written only after the proof has passed, so that a resumed run does not try to repeat the proof.
+        # This step does nothing, but the host records that it ran, which shows that the proof has passed. A resumed run
+        # then skips the proof. It could not repeat the proof: once the API servers compact etcd, no member can report
+        # its hash at the snapshot's revision.
         proven = "record that every member is proven to be restored"
         yield call_step(StepName.API_PROVEN, master, proven, Exec(argv=("true",)))
         if self.strategy.snapshot.alarms:

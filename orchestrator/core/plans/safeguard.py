@@ -15,7 +15,8 @@ from orchestrator.core.plans.steps import make_phase, probe_all
 def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
     """Return the phase that snapshots the member with the highest revision and copies the file to a second master.
 
-    Only members with a quorum are considered. If no snapshot can be taken, the phase has a note instead of steps.
+    Only members with a quorum are considered. If no snapshot can be taken, the phase has no steps, and its note says
+    why.
     """
     live = [master for master in masters if master.facts.member.has_quorum]
     if not live:

@@ -1,6 +1,7 @@
 """The steps and queries that stop, hold and start the services of a host.
 
-A hold is a systemd drop-in and a file that together keep a unit from starting, even after a reboot.
+A hold is a systemd drop-in and a file that together keep a unit from starting, even after a reboot. A run is one
+execution of a plan. A probe is a set of read-only queries that check a condition on hosts.
 """
 
 from __future__ import annotations
@@ -47,9 +48,10 @@ class ServicePlanner:
     """The planner for stopping and holding the services on a run's hosts.
 
     Attributes:
+        run: The id of the run.
         stop_timeout_s: How long a process gets to exit before it is signalled again.
-        quorum_is_lost: Whether the cluster was already down before the run. If so, the plan waits less: there are no
-            requests to finish, there is no leader, and an API server that starts late cannot cache old data.
+        quorum_is_lost: Whether the cluster was already down before the run. If so, the plan waits less. There are no
+            requests to finish and no leader, and an API server that restarts meanwhile cannot cache old data.
     """
 
     distro: Distro
@@ -90,8 +92,8 @@ class ServicePlanner:
     def quiet_query(self, machine: Master | ApiHost, start_step_dir: str = "") -> Script:
         """Return the query that checks that no API server, controller-manager or scheduler is running on the host.
 
-        The query also passes once the step whose marker directory is ``start_step_dir`` has started, because that step
-        allows these processes to run again.
+        ``start_step_dir`` is the directory in which the host records the step that allows these processes to run again.
+        Once that step has started, the query passes regardless.
         """
         values = {"sockets": self._socket_pattern(machine), "lifts": start_step_dir}
         question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
@@ -104,7 +106,7 @@ class ServicePlanner:
     # --- the down phase: etcd and the remaining units ---------------------------------------------------
 
     def down_steps(self, machine: Master | ApiHost, *, together: bool = False) -> Iterable[Step]:
-        """Yield the steps that stop etcd and the units that stop with it or after it.
+        """Yield the steps that stop etcd, and the units that must stop together with etcd or after etcd.
 
         ``together`` means that the other members are stopped at the same time.
         """
@@ -121,7 +123,7 @@ class ServicePlanner:
         if move_manifest and not self.quorum_is_lost:
             yield self._kill_etcd_step(machine)
             yield from unit_steps
-        else:  # once the units are down, the step itself signals an etcd that is still alive
+        else:  # once the units are down, the kill step itself signals an etcd that is still alive
             yield from unit_steps
             yield self._kill_etcd_step(machine)
 
@@ -136,9 +138,10 @@ class ServicePlanner:
         return self._kill_step(StepName.DOWN_PROCESSES, master, title, values, grace_s, stopping_unit)
 
     def _supervised_data(self, machine: Master | ApiHost) -> dict[str, str]:
-        """Return the script value with the data directory if a vendor's script in etcd's container works on it.
+        """Return the script value `data`, the data directory, on a Kublr master. Return no value on other hosts.
 
-        That container must be stopped as well.
+        Kublr runs a script of its own in etcd's container. That script works on the data directory, so the container
+        must be stopped as well as etcd.
         """
         return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 
@@ -159,9 +162,9 @@ class ServicePlanner:
         return probe_all(machines, self.down_query, wait_s=timeouts.STOPPED_WAIT_S)
 
     def still_down_probe(self, machines: Iterable[Master | ApiHost], *others: Probe) -> Probe:
-        """Return the probe that checks that all hosts have stayed down for a while since the barrier of the down phase.
+        """Return the probe that checks that all hosts have stayed down for a while since the end of the down phase.
 
-        The queries of ``others`` are included in the probe.
+        The queries of the ``others`` probes are included in the result.
         """
         probe = merge_probes(*others, probe_all(machines, self.down_query))
         dwell = {} if self.quorum_is_lost else {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
@@ -216,7 +219,7 @@ class ServicePlanner:
                 )
 
     def installed_units(self, machine: Master | ApiHost) -> tuple[str, ...]:
-        """Return the units to stop and hold that are installed on the host."""
+        """Return those of the host's ``managed_units`` that are installed there."""
         states = machine.facts.machine.units
         return tuple(
             unit for unit in managed_units(self.distro, machine.host) if states.get(unit, "not-found") != "not-found"
@@ -254,7 +257,7 @@ class ServicePlanner:
 def quorum_is_lost(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> bool:
     """Return whether too few members are running for a quorum.
 
-    A member that rejects our client certificate counts as running, because it may be part of a quorum.
+    A member that rejects this tool's client certificate counts as running, because it may be part of a quorum.
     """
     members = [facts_by_host[host.name].member for host in inventory.masters]
     running = sum(bool(member.live or member.refusal) for member in members)
@@ -271,10 +274,11 @@ def start_order(masters: Iterable[Master]) -> Order:
 
 
 def start_member_steps(start: Step, master: Master, return_manifest: Script | None) -> Iterable[Step]:
-    """Yield the steps that start one member, and mark the one that waits for its turn in a staggered start.
+    """Yield the steps that start one member. If members start one by one, the last step waits for this member's turn.
 
-    ``return_manifest`` moves etcd's manifest back, and is None unless etcd is a static pod. For a static pod, kubelet
-    starts at once and only the manifest waits, because kubelet needs a second or two before it reads manifests.
+    ``start`` is the step that starts the services. ``return_manifest`` moves etcd's manifest back, and is None unless
+    etcd is a static pod. For a static pod, kubelet starts at once and only the manifest waits for its turn, because
+    kubelet needs a second or two before it reads manifests.
     """
     if return_manifest is None:
         yield start.model_copy(update={"in_turn": True})
@@ -307,7 +311,8 @@ def leader_wait_step(master: Master) -> Step:
 def release_order(api_hosts: Sequence[ApiHost]) -> Order:
     """Return the order of the steps in the release phase.
 
-    API hosts have no claim. If there are any, the steps run in sequence with those hosts first, so that the masters'
-    claims keep the run open until the API hosts are done.
+    A run counts as unfinished as long as a master has the run's claim, the file that reserves the master. API hosts,
+    which have no etcd member, have no claim. If there are API hosts, the steps therefore run in sequence, and the
+    masters are released last.
     """
     return Order.SEQUENCE if api_hosts else Order.PARALLEL

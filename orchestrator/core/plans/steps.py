@@ -1,4 +1,9 @@
-"""Constructors for phases, steps, queries and probes, shared by all planners."""
+"""Constructors for phases, steps, queries and probes, shared by all planners.
+
+A run is one execution of a plan. A plan consists of phases, and a phase consists of steps, each of which is one action
+on one host. A query is a read-only command. A probe is a set of queries that check a condition, and a barrier is the
+probe that ends a phase. `core.model.plan` describes the fields of these types.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +22,14 @@ from orchestrator.core.runs.phases import PHASES
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 Target = TypeVar("Target", bound=NamedHost)
+"""Any type of host on which a query can run."""
 
 
 def claim_phase(masters: Iterable[ClaimableHost], laptop: str) -> Phase:
-    """Return the phase that claims the masters, which locks out other runs.
+    """Return the phase that claims the masters: it writes a file on each master that locks out other runs.
 
-    Every laptop claims in the same order, so if two laptops race, one of them fails at the first host.
+    ``laptop`` is the name of the operator's machine. Every laptop claims the masters in the same order, so if two
+    laptops race, one of them fails at the first host.
     """
     ordered = sorted(masters, key=lambda master: master.name)
 
@@ -60,7 +67,10 @@ def set_aside_query(master: Master) -> Script:
 def push_step(
     name: str, master: Master, snapshot: SnapshotFacts, title: str, origin: HostLocation | None = None
 ) -> Step:
-    """Return the step that copies the snapshot into the run's directory, from ``origin`` or else from the laptop."""
+    """Return the step that copies the snapshot into the run's directory on the master.
+
+    ``origin`` is the location of the snapshot if it is already on a master. Otherwise the laptop uploads the snapshot.
+    """
     action: Script | Push
     if origin and origin.host == master.name:
         title += ", which is on this host"
@@ -95,7 +105,7 @@ def make_phase(
     title: str = "",
     note: str = "",
 ) -> Phase:
-    """Return a phase of a restore. Its default title and whether it is destructive come from ``PHASES``."""
+    """Return a phase. The table ``PHASES`` supplies its default title and its ``destructive`` flag."""
     rule = PHASES[name]
     return Phase(
         name=name,
@@ -121,7 +131,10 @@ def step_script(step: str) -> str:
 
 
 def step_dir(master: Master | ApiHost, run: str, step: str) -> str:
-    """Return the step's marker directory on its host. It contains one subdirectory per attempt."""
+    """Return the directory in which a host records a step's start and result, with one subdirectory per attempt.
+
+    An attempt is one invocation of this tool that works on the run.
+    """
     return f"{master.state}/{run}/steps/{step}"
 
 
@@ -146,7 +159,8 @@ def merge_probes(*probes: Probe) -> Probe:
 def equal_data_probe(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
     """Return the probe that checks that the members have equal data and a quorum.
 
-    Hashing blocks a member's writes, so members that are ``serving`` are hashed one at a time.
+    ``expect`` has values that the members must also report, such as `cluster_id`. ``serving`` means that the members
+    have clients. They are then hashed one at a time, because hashing blocks a member's writes.
     """
     queries = tuple(
         Query(host=master.name, call=_equal_data_query(master, "none" if serving else "")) for master in masters
@@ -173,7 +187,7 @@ def script_step(
     rerunnable: bool = False,
     undo: str = "",
 ) -> Step:
-    """Return a step that runs the script which belongs to the step's name."""
+    """Return a step that runs the script named after it, such as `stop/hold.sh` for the name `stop.hold`."""
     return Step(
         id=f"{name}/{master.name}",
         host=master.name,
@@ -187,7 +201,10 @@ def script_step(
 
 
 def call_step(name: str, master: Master | ApiHost, title: str, action: Exec | Script) -> Step:
-    """Return a rerunnable step without a probe of its own. A later probe checks its effect."""
+    """Return a step that runs ``action`` and is safe to repeat. Its effect is checked only by a later probe.
+
+    If ``action`` is a script, its file is replaced by the script named after the step.
+    """
     if isinstance(action, Script):
         action = action.model_copy(update={"file": step_script(name)})
     return Step(id=f"{name}/{master.name}", host=master.name, title=title, act=action, rerunnable=True)

@@ -1,4 +1,8 @@
-"""The interface of a restore strategy: how a member gets the snapshot's data."""
+"""The interface of a restore strategy, which decides how an etcd member gets the snapshot's data.
+
+The implementations are in `manual.py`, which uses etcd's own restore tool, and `aided.py`, which uses Kublr's node
+agent. A step is an action on a host, and a query is a read-only check.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ class Strategy(Protocol):
 
     @property
     def needs_peer_names(self) -> bool:
-        """Whether staging needs the peers' names to resolve."""
+        """Whether the peers' names must resolve before the ``stage_steps`` run."""
         ...
 
     @property
@@ -63,9 +67,9 @@ class Strategy(Protocol):
         ...
 
     def committed_query(self, master: Master) -> Script:
-        """Return a query like ``in_place_query`` that also passes if this run has since let the host start."""
+        """Return a query like ``in_place_query`` that also passes once the restore has allowed etcd to start."""
         ...
 
     def steps_after_proof(self, master: Master) -> Iterable[Step]:
-        """Return the steps to run once the member is proven to be restored."""
+        """Return the steps to run once the member's hash has shown that it has the snapshot's data."""
         ...

@@ -1,4 +1,8 @@
-"""The summary of a plan: the facts that it depends on, the data that is lost, and the estimated size and duration."""
+"""The summary of a plan: the facts that it depends on, the data that is lost, and the estimated size and duration.
+
+Some of these depend on the restore strategy. The manual strategy restores with etcd's own tool before the outage. The
+aided strategy lets Kublr's node agent restore during the outage.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,17 @@ from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, count_laptop_uploads
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-# Measured with three masters on shared disks, and rounded towards the slow side.
+# The assumptions behind the estimates. Measured with three masters on shared disks, and rounded towards the slow side.
 COPY_BYTES_PER_S = 100 << 20
+"""The speed at which a master copies or restores data on its own disk."""
 UPLINK_BYTES_PER_S = 50_000_000 // 8
+"""The upload speed from the operator's machine to a master."""
 REBOOT_S = 120
+"""The time that one batch of workers needs to reboot."""
 
 
 def binding_facts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
-    """Return the facts of the masters that the plan depends on. If one of them changes, a saved plan is stale."""
+    """Return, for each master, the facts on which the plan depends. If a fact changes, a saved plan is stale."""
     masters = []
     for host in inventory.masters:
         facts = facts_by_host[host.name]
@@ -60,8 +67,8 @@ def restored_members(
 ) -> dict[str, str]:
     """Return the peer URLs of the restored cluster's members, by member name.
 
-    The manual strategy lists only the masters that it restores. The vendor's agent lists every member in the manifests,
-    including lost ones.
+    With the manual strategy, the cluster has only the masters that are restored. With the aided strategy, it has every
+    member that the manifests list, including lost members.
     """
     configs = [etcd for host in inventory.masters if (etcd := facts_by_host[host.name].member.config)]
     listed = {name: url for etcd in configs for name, url in etcd.membership.items()} if strategy == "aided" else {}
@@ -69,10 +76,10 @@ def restored_members(
 
 
 def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
-    """Return the warnings that left-out masters must never boot from their old disks.
+    """Return the warnings that masters which are left out of the restore must never boot from their old disks.
 
-    ``members`` are the members of the restored cluster. Do not reword these warnings: ``leave_out`` finds them by their
-    text in plans that earlier releases have stored.
+    ``members`` are the members of the restored cluster. Do not reword these warnings. The function ``leave_out`` looks
+    for their exact text in stored plans, including the plans of earlier releases.
     """
     gone, remaining = [host.name for host in inventory.left_out], len(inventory.masters)
     if gone and strategy == "manual":
@@ -132,7 +139,7 @@ _RESTART_ADVICE = {
 
 
 def describe_tenant_loss(tenants: Mapping[str, int]) -> tuple[str, ...]:
-    """Describe what other applications that store data in this etcd lose, and what to restart afterwards.
+    """Describe what the restore costs other applications that store data in this etcd, and what to restart afterwards.
 
     ``tenants`` has the number of keys under each top-level prefix.
     """
@@ -155,7 +162,8 @@ def estimate_restore(
     """Estimate the transfer size and the duration of a restore.
 
     The estimate errs on the high side, because it is unknown how well the snapshot compresses in transit. ``origin`` is
-    set if the snapshot is already on a master. Only the aided strategy copies data during the outage.
+    set if the snapshot is already on a master, and ``relay`` says how the masters can forward it to each other. Only
+    the aided strategy copies data during the outage.
     """
     masters = [facts_by_host[host.name] for host in inventory.masters]
     names = [host.name for host in inventory.masters]

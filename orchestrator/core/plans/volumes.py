@@ -1,7 +1,7 @@
-"""The volumes phase, in which persistent volumes are restored after the commit phase and before the start phase.
+"""The volumes phase, in which persistent volumes are restored while etcd is down and about to start on the snapshot.
 
-Either a hook (a command from the operator's inventory) restores them, or the operator does so while the run waits. An
-abort or a rollback reverts them in the same way.
+Either a hook (a command from the operator's inventory) restores the volumes, or the operator does so while the run
+waits. A run is one execution of a plan. An abort or a rollback reverts the volumes in the same way.
 """
 
 from __future__ import annotations
@@ -19,12 +19,21 @@ from orchestrator.core.text import shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 VOLUMES_DONE_OPTION = "--volumes-done"
+"""The option with which the operator confirms that the persistent volumes are restored."""
 MASTERS_ENV, PLAN_PATH_ENV = "ORCHESTRATOR_MASTERS", "ORCHESTRATOR_FACTS"
+"""The environment variables that give a hook the masters' names and the path of a file with the plan."""
 
 
 @dataclass(frozen=True, slots=True)
 class HookContext:
-    """The run for which a hook is called. ``undoes`` is the id of the run that is being undone, if any."""
+    """The run for which a hook is called.
+
+    Attributes:
+        kind: The kind of run: `restore`, `abort` or `rollback`.
+        run: The id of the run.
+        cluster: The name of the cluster.
+        undoes: The id of the run that is being undone, if any.
+    """
 
     kind: str
     run: str
@@ -49,7 +58,7 @@ class HookContext:
 def volumes_phase(
     policy: Volumes | VolumesHook | None, masters: Sequence[Master], context: HookContext, held: Probe
 ) -> Phase:
-    """Return the volumes phase of a restore. ``held`` is the probe that checks that every master is still held down."""
+    """Return the volumes phase of a restore. ``held`` checks that every master's services are still unable to start."""
     if isinstance(policy, VolumesHook):
         steps = hook_steps(StepName.VOLUMES_HOOK, policy.hook, policy, masters, masters, context)
         undo = f"run {shell_line(policy.undo)}" if policy.undo else "ask you to undo what the hook did"
@@ -63,7 +72,7 @@ def volumes_phase(
 
 
 def pause_step(host: str, title: str, question: str) -> Step:
-    """Return a step that waits for the operator's confirmation, which is recorded in a marker on ``host``."""
+    """Return a step that waits for the operator's confirmation, and records the confirmation on ``host``."""
     act = Pause(question=question, answer_flag=VOLUMES_DONE_OPTION)
     return Step(id=f"{StepName.VOLUMES_PAUSE}/{host}", host=host, title=title, act=act, rerunnable=True)
 
@@ -78,7 +87,8 @@ def hook_steps(
 ) -> tuple[Step, ...]:
     """Return the steps that run a hook: one on each master in ``targets``, or a single one on the laptop.
 
-    A step on the laptop is listed under the first target. ``masters`` are the names for the hook's environment.
+    A step on the laptop (the operator's machine) is listed under the first target. The names of ``masters`` are passed
+    in the hook's environment.
     """
     common = context.environment(masters)
     undo = f"run {shell_line(policy.undo)}" if policy.undo else "left to the operator"
@@ -122,7 +132,10 @@ def hook_note(steps: Sequence[Step]) -> str:
 
 
 def with_hook_masters(step: Step, masters: Sequence[str]) -> Step:
-    """Return the step with ``masters`` as the list of masters in its hook's environment, if it runs a hook."""
+    """Return the step with ``masters`` as the list of masters in its hook's environment.
+
+    A step that runs no hook is returned unchanged.
+    """
     if not isinstance(step.act, Hook | LocalHook):
         return step
     env = step.act.env | {MASTERS_ENV: " ".join(masters)}

@@ -1,13 +1,13 @@
 """The workers phase, which restarts the workers in batches. A batch starts when the previous one is Ready again.
 
-Without a revision bump, every client that watches the cluster must restart, not only the kubelets. Such a client
-remembers a newer revision than the cluster has, gets no error, and misses changes (see `core.checks.bump`). So this
-phase also restarts the containers on masters that kept running through the restore. kubelet stays up meanwhile, so no
-Node becomes NotReady and no pod is evicted.
+A restore takes etcd's revision back, unless it bumps the revision past the old one. Without a bump, every client that
+watches the cluster must restart, not only the kubelets. Such a client remembers a newer revision than the cluster has,
+gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
+that kept running through the restore. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
 
-This module also replans the phase for a resumed run if the operator has corrected the inventory. The new plan is valid
-for one attempt, and the plan that is stored on the hosts does not change. Markers keep their names, so a worker that
-was already restarted is not restarted again.
+A run is one execution of a plan. If the operator corrects the inventory and then resumes a run, this module replans the
+phase. The new plan is valid only for that `resume` command, and the plan that is stored on the hosts does not change.
+The steps keep their names, under which each worker records its restart, so no worker is restarted twice.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ from orchestrator.core.runs.phases import PHASES
 from orchestrator.core.scripts import scripts_used_by
 
 RESTART_STEP = StepName.WORKERS_RESTART
+"""The name of the step that restarts or reboots one worker."""
 REBOOT_TITLE = "reboot the workers, without a drain"
+"""The title of the phase if the restart policy is `reboot`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,8 +43,9 @@ class WorkerRestartPlanner:
     """The planner for restarting a cluster's workers.
 
     Attributes:
-        with_masters: Whether to also restart the containers on masters that kept running through the restore.
-        watches_are_stale: Whether the cluster's revision has gone back.
+        run: The id of the run.
+        with_masters: Whether to also restart the masters' containers that kept running through the restore.
+        watches_are_stale: Whether the cluster's revision has gone back, so that existing watches miss changes.
     """
 
     inventory: Inventory
@@ -55,7 +58,7 @@ class WorkerRestartPlanner:
     def phase(self) -> Phase:
         """Return the phase, with one step per host.
 
-        The vendor's page says that after a restore, "worker nodes also will need to be restarted".
+        Kublr's documentation says that after a restore, "worker nodes also will need to be restarted".
         """
         policy = self.inventory.policies.workers
         # Unreachable workers come last, so that their failure does not keep the others from restarting.
@@ -78,7 +81,7 @@ class WorkerRestartPlanner:
         )
 
     def _master_container_steps(self) -> Iterator[Step]:
-        """Yield one step per master and API host, which restarts the containers that predate the restore."""
+        """Yield a step for each control plane host that restarts the containers which predate the restore."""
         if not self.with_masters:
             return
         for host in self.inventory.hosts_to_stop:
@@ -127,6 +130,7 @@ class WorkerRestartPlanner:
         )
 
     def _node_queries(self, worker: Host) -> Iterator[Query]:
+        """Yield a query for each control plane host that checks whether the worker's Node is Ready."""
         for host in self.inventory.hosts_to_stop:
             facts = self.facts_by_host.get(host.name)
             if facts is None:
@@ -167,7 +171,7 @@ class WorkerRestartPlanner:
 
 
 def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
-    """Return whether containers on the masters keep running through a run, because it does not stop their runtime."""
+    """Return whether containers on the masters keep running through a run, because their runtime is not stopped."""
     return any(f"{host.units.runtime}.service" not in managed_units(distro, host) for host in inventory.hosts_to_stop)
 
 
@@ -196,8 +200,8 @@ def plan_worker_restart(
 ) -> tuple[Phase, ...]:
     """Return the phases of a standalone rolling restart.
 
-    The run claims the masters, so that no other run changes the cluster meanwhile. A restart of pods includes the
-    masters, where a hanging runtime may have left old containers.
+    The run reserves the masters, so that no other run changes the cluster meanwhile. The restart policy `pods` also
+    applies to the masters, where a hanging runtime may have left old containers.
     """
     masters = build_masters(inventory, facts_by_host, run)
     with_masters = inventory.policies.workers.restart is Restart.PODS
@@ -212,9 +216,9 @@ _WORKER_ROLES = (Role.WORKER, Role.SKIPPED)
 
 
 def merge_workers(plan: Plan, current: Inventory) -> Inventory:
-    """Return the plan's inventory with the current workers and their policy.
+    """Return the plan's inventory, with its workers and their restart policy taken from the ``current`` inventory.
 
-    A worker that the plan skips, or that the current inventory lacks, is skipped.
+    A worker is marked as skipped if the plan already skips it, or if the current inventory lacks it.
     """
     planned = plan.inventory
     others = tuple(host for host in planned.hosts if host.role not in _WORKER_ROLES)
@@ -240,7 +244,7 @@ def workers_differ(planned: Inventory, merged: Inventory) -> bool:
 
 
 def disrupts_more(planned: Inventory, merged: Inventory) -> bool:
-    """Return whether the merged inventory adds workers or has a harsher restart, so the operator must confirm again."""
+    """Return whether ``merged`` adds workers or restarts them more harshly. If so, the operator must confirm again."""
     order = (Restart.NONE, Restart.SERVICES, Restart.PODS, Restart.REBOOT)
     is_harsher = order.index(merged.policies.workers.restart) > order.index(planned.policies.workers.restart)
     return is_harsher or not {host.name for host in merged.workers} <= {host.name for host in planned.workers}
@@ -249,7 +253,10 @@ def disrupts_more(planned: Inventory, merged: Inventory) -> bool:
 def replan_workers(
     plan: Plan, merged: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, scripts: Mapping[str, str]
 ) -> Plan:
-    """Return the plan with new steps for the workers of the merged inventory."""
+    """Return the plan with new steps for the workers of ``merged``, which is the result of ``merge_workers``.
+
+    ``scripts`` has the text of this release's host scripts, by file name.
+    """
     inventory = with_rollback_restart(merged) if plan.kind == "rollback" else merged
     is_stale = plan.kind == "restore" and not plan.bump
     restarts = WorkerRestartPlanner(

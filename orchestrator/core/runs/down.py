@@ -1,4 +1,8 @@
-"""The components that a run has stopped and not started again, derived from its plan and its markers."""
+"""The components that a run has stopped and not started again, derived from its plan and its markers.
+
+A run is one execution of a plan. Markers, or records, are the files in which a host records the start and the result of
+each step.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ class Component(StrEnum):
     ETCD = "etcd"
     API_SERVER = "api-server"
     CONTROLLERS = "controllers"
-    HOLD = "hold"  # the services may still run, but would not start again
+    HOLD = "hold"  # systemd drop-ins block the services: they may still be running, but would not start again
     UNKNOWN = "unknown"  # the host is unreachable, and the run has started to stop other hosts
 
 
@@ -35,15 +39,15 @@ _STARTED_BY = {
     Component.CONTROLLERS: (*_STARTS_API, StepName.API_CONTROLLERS, StepName.RELEASE_START),
     Component.HOLD: (StepName.START_LIFT, StepName.API_LIFT),
 }
-"""The steps that can start each component. On a given host, the last of them in the plan does so."""
+"""The steps that can start each component. If a host has several of these steps, the last one starts the component."""
 
 
 def still_down(plan: Plan, records: RecordsByHost, before: DownComponents | None = None) -> DownComponents:
     """Return the components that are down, by host.
 
-    ``before`` is what was left down by the run that this one undoes or takes over. A component counts as stopped as
-    soon as the step that stops it has started. It counts as running again only when the step that starts it has
-    completed.
+    If this run undoes or takes over from an earlier run, ``before`` has the components that the earlier run left down.
+    A component counts as stopped as soon as its stop step has started. It counts as running again only when its start
+    step has completed.
     """
     before = before or {}
     steps: dict[str, list[Step]] = {host.name: [] for host in plan.inventory.hosts_to_stop}
@@ -64,6 +68,7 @@ def still_down(plan: Plan, records: RecordsByHost, before: DownComponents | None
 
 
 def _was_left_behind(host: str, records: RecordsByHost) -> bool:
+    """Return whether any host has recorded that the run continued without ``host``."""
     return any(record.step == late_marker(host) for markers in records.values() for record in markers)
 
 
@@ -71,7 +76,7 @@ def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[Phas
     """Return what each phase stops on a host."""
     etcd = (Component.ETCD,) if host in plan.masters else ()
     control_plane = (Component.API_SERVER, Component.CONTROLLERS)
-    if not plan.can_run:  # e244001 stopped everything in one phase
+    if not plan.can_run:  # a plan of the old release e244001, which stopped everything in one phase
         return {PhaseName.STOP: (*etcd, *(control_plane if plan.kind != "join" else ()))}
     has_api_server = any(
         step.name == StepName.STOP_PROCESSES and isinstance(step.act, Script) and step.act.values.get("port")

@@ -1,8 +1,12 @@
 """Late masters, which a run skips for the time being because they are unreachable, fail or are too slow.
 
-`core.plans.late` decides in which phases that is safe. A late master's services are held down, so that a reboot starts
-nothing there. The other masters get a marker with its name, and stay claimed. A later attempt runs the phases that the
-late master has missed, and then starts it.
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. Markers, or
+records, are the files in which a host records each step. A hold (systemd drop-ins and a file) keeps a host's services
+from starting.
+
+`core.plans.late` decides in which phases it is safe to skip a master. A late master's services are held, so that a
+reboot starts nothing there. The other masters get a marker with the late master's name, and stay reserved for the run.
+A later attempt runs the phases that the late master has missed, and then starts that master.
 """
 
 from __future__ import annotations
@@ -18,7 +22,7 @@ from orchestrator.core.text import with_advice
 from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 
 RELEASE_STEPS = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
-"""The last step on a master, in a normal run and in an undo."""
+"""The names of the last step on a master: one for a normal run, and one for a run that undoes another run."""
 
 
 def balancer_advice(phases: Sequence[Phase]) -> str:
@@ -34,7 +38,7 @@ def late_marker(host: str) -> str:
 
 
 def late_masters(plan: Plan, records: RecordsByHost) -> frozenset[str]:
-    """Return the masters that an earlier attempt has skipped and that no attempt has started since."""
+    """Return the masters that an earlier attempt has skipped, and whose services have not been started since."""
     return frozenset(host for host in _ever_late_masters(plan, records) if not _is_started(plan, host, records))
 
 
@@ -60,12 +64,12 @@ def _is_started(plan: Plan, host: str, records: RecordsByHost) -> bool:
 def next_phase(plan: Plan, records: RecordsByHost) -> int:
     """Return the index of the phase at which a resumed run continues.
 
-    While a master is late, this is the start phase at the latest.
+    While a master is late, the run continues at the start phase or earlier.
 
-    A master's report of a later phase is confirmed by the masters' markers of the earlier phases. The workers
-    phase has no such confirmation, because the workers have not been queried at this point. So if only one master
-    reports that the run is past that phase, the phase is repeated. Workers that are already done are not restarted
-    again.
+    If a master reports that the run has reached a phase, the masters' markers of the earlier phases can confirm that
+    report. They cannot confirm the workers phase, because its markers are on the workers, which have not been queried
+    yet. So if only one master reports that the run is past the workers phase, that phase is repeated. Workers that are
+    already done are not restarted again.
     """
     index = last_started_phase(plan, [record for host_records in records.values() for record in host_records])
     names = [phase.name for phase in plan.phases]
@@ -78,7 +82,7 @@ def next_phase(plan: Plan, records: RecordsByHost) -> int:
             index = min(index, names.index(PhaseName.START))
         elif (
             names[last_started_phase(plan, records[host])] is not PhaseName.RELEASE
-        ):  # only the others have reached release
+        ):  # the other masters have reached the release phase, but this one has not
             index = min(index, names.index(PhaseName.API))
     return index
 
@@ -86,8 +90,8 @@ def next_phase(plan: Plan, records: RecordsByHost) -> int:
 def missed_phases(plan: Plan, records: RecordsByHost) -> Iterator[Phase]:
     """Yield the earlier phases that late masters have not finished, reduced to the steps and queries of those masters.
 
-    A late master's own markers show how far it got. They can be trusted for this, because they affect no other host. An
-    unreachable master is assumed to have missed every phase.
+    A late master's own markers show how far it got. Those markers can be trusted here, because they affect no other
+    host. An unreachable master is assumed to have missed every phase.
     """
     reached = {host: last_started_phase(plan, records.get(host, ())) for host in late_masters(plan, records)}
     for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
@@ -102,14 +106,18 @@ def first_quorum_phase(plan: Plan) -> int:
 
 
 def can_wait(step: Step) -> bool:
-    """Return whether a late master may run this step later. Only the hold cannot wait, and it causes no outage."""
+    """Return whether a late master may catch up on this step later.
+
+    The only step that cannot wait is the one that sets the hold. That step causes no outage.
+    """
     return step.name != StepName.STOP_HOLD
 
 
 def allows_late_now(plan: Plan, records: RecordsByHost) -> bool:
     """Return whether the run has progressed far enough to allow a late master.
 
-    All masters must be held first. Any step that stops services is evidence of that, because none runs earlier.
+    The hold must first be set on all masters. If any step has started to stop services, all holds are set, because no
+    such step runs before then.
     """
     all_records = [record for host_records in records.values() for record in host_records]
     names = filter(None, (step_name(record.step) for record in all_records))
@@ -134,7 +142,7 @@ def late_options(late: Collection[str]) -> list[str]:
 
 
 def without_options(plan: Plan) -> list[str]:
-    """Return the `--without` options with which a command leaves out the same hosts as this plan."""
+    """Return the `--without` options that make a command leave out the same hosts as this plan does."""
     hosts = (*plan.inventory.left_out, *plan.inventory.skipped)
     return [word for host in hosts for word in ("--without", host.name)]
 
@@ -142,9 +150,10 @@ def without_options(plan: Plan) -> list[str]:
 def with_late_advice(
     error: OrchestratorError, plan: Plan, late: Collection[str], *, is_resumed: bool = False
 ) -> OrchestratorError:
-    """Add the advice to use `--late` to the error, if the other masters can serve without the ``late`` ones.
+    """Return the error with the advice to use `--late`, if the other masters can serve without those in ``late``.
 
-    If the run is already a resumed one, `resume --late` also becomes the suggested next command.
+    If the failed command was itself a `resume` (``is_resumed``), the error also suggests `resume --late` as the next
+    command.
     """
     if not late or not may_continue_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
@@ -199,5 +208,5 @@ def _optional_probe_without(probe: Probe | None, hosts: Collection[str]) -> Prob
 
 
 def probe_without_hosts(probe: Probe, hosts: Collection[str]) -> Probe:
-    """Return the probe without its queries to these hosts."""
+    """Return the probe (a set of read-only queries) without its queries to these hosts."""
     return probe.model_copy(update={"looks": tuple(query for query in probe.looks if query.host not in hosts)})

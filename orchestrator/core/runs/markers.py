@@ -2,6 +2,10 @@
 
 These functions run steps and report on markers, the files that record a step's start and result on its host. Their
 output is a few lines of words. Unknown lines are skipped, because a login shell may print a banner.
+
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. An action is the
+command of a step. A new attempt first "settles" each host: it waits for the actions of older attempts, and then
+"fences" those attempts, which locks them out.
 """
 
 from __future__ import annotations
@@ -22,7 +26,7 @@ RecordsByHost = Mapping[str, Sequence[ActionRecord]]
 TIMED_OUT = 124
 """The exit status of coreutils ``timeout`` after it has killed the command."""
 _SIGNALLED = 128
-"""The shell reports a command that was killed by a signal with this exit status plus the signal's number."""
+"""The base of the exit status of a killed command. The shell adds the signal's number to it."""
 
 _RUN = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 _ATTEMPT = re.compile(r"[0-9]{1,9}(-[a-z0-9]{1,32})?")
@@ -38,7 +42,7 @@ def parse_run(text: str) -> str:
 
 
 def parse_hold(text: str) -> str:
-    """Parse the id of the run that holds a host's units down.
+    """Parse the id of the run that has put a hold on a host, which keeps the host's systemd units from starting.
 
     Return `unknown` if the id is unreadable, or an empty string if there is no hold.
     """
@@ -46,9 +50,9 @@ def parse_hold(text: str) -> str:
 
 
 def parse_bumps(text: str) -> int:
-    """Parse the revisions to which earlier plans have bumped etcd, and return the highest one.
+    """Parse the revisions to which earlier restores have increased (bumped) etcd's revision, and return the highest.
 
-    Numbers with more than 15 digits are ignored as damaged. No cluster gets that far, and a bump beyond such a number
+    Numbers with more than 15 digits are ignored as damaged. No cluster reaches such a revision, and a bump beyond it
     could exhaust etcd's revision counter.
     """
     return max((int(word) for word in text.split() if re.fullmatch(r"[0-9]{1,15}", word)), default=0)
@@ -76,7 +80,7 @@ class PartialUpload:
 def parse_settle(text: str) -> SettleResult:
     """Parse the output of the shell function ``settle``.
 
-    Raises ValueError if the last line is missing or a record is invalid.
+    Raises ValueError if the final status line is missing or a record is invalid.
     """
     records: list[ActionRecord] = []
     for words in _split_words(text):
@@ -97,7 +101,8 @@ def parse_settle(text: str) -> SettleResult:
 def parse_action_records(text: str) -> tuple[ActionRecord, ...]:
     """Parse the `act STEP ATTEMPT STATE EXIT` lines that ``settle`` and ``observe/run.sh`` print.
 
-    A step with an unreadable result counts as having died. Other lines are skipped.
+    A step with an unreadable result counts as having died, which means that it ended without a result. Other lines are
+    skipped.
     """
     records = []
     for words in _split_words(text):
@@ -111,7 +116,7 @@ def parse_action_records(text: str) -> tuple[ActionRecord, ...]:
 
 
 def parse_action_output(output: Output) -> tuple[ActionOutcome, ...]:
-    """Parse the output of the shell function ``act``, and of the query that followed it, if any.
+    """Parse the output of the shell function ``act``, which runs actions, and of any query that followed the actions.
 
     The query's output is attached to the last outcome. Raises ValueError.
     """
@@ -153,7 +158,7 @@ def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
 
 
 def parse_upload_state(text: str) -> PartialUpload | ActionOutcome:
-    """Parse the output of the shell functions ``part`` and ``finish``.
+    """Parse the output of the shell functions ``part`` and ``finish``, which prepare and complete an upload.
 
     Return the partial file from which the upload continues, or the outcome of the upload. Raises ValueError.
     """
@@ -180,7 +185,8 @@ def fenced_message(newer: str) -> str:
 def supersedes(attempt: str, current: str) -> bool:
     """Return whether ``attempt`` locks out the attempt ``current``.
 
-    ``attempt`` is the newest attempt that a host knows, as NUMBER-NONCE, or empty if there is none.
+    ``attempt`` is the id of the newest attempt that a host knows, or empty if there is none. An id has the form
+    NUMBER-NONCE.
     """
     return attempt != current and attempt_number(attempt) >= attempt_number(current)
 

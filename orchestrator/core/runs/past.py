@@ -1,4 +1,8 @@
-"""The history of a cluster's runs, and what can still be done with each."""
+"""The history of a cluster's runs, and what can still be done with each run.
+
+A run is one execution of a plan, such as a restore. Markers, or records, are the files in which a host records each
+step of a run.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,14 @@ from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers
 
 KINDS_THAT_KEEP_DATA = ("restore", "rollback", "abort", "join", "put-back")
-"""The kinds of run that leave old data or files on the masters, until a finish deletes them."""
+"""The kinds of run that leave old data or files on the masters, until `finish` deletes them."""
 UNDO_KINDS = ("abort", "rollback")
+"""The kinds of run that revert another run."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObservedRun:
-    """A run as the masters report it: its plan, its markers, and the id of the run that has undone it, if any."""
+    """A run as the masters report it. ``undone_by`` is the id of the run that has undone this run, if any."""
 
     plan: Plan
     records: RecordsByHost
@@ -32,10 +37,10 @@ class PastRun:
 
     Attributes:
         stopped_in: The phase that the run did not complete, or empty if the run is complete.
-        undone_by: The run that has undone this one.
-        finished_by: The run that has deleted the old data that this one kept.
+        undone_by: The id of the run that has undone this run, if any.
+        finished_by: The id of the `finish` run that has deleted the old data left by this run, if any.
         commands: The commands that still apply to the run: `rollback`, `finish`, both or neither.
-        superseded_by: The later restores that are in effect.
+        superseded_by: The run ids of the later restores that are still in effect.
     """
 
     plan: Plan
@@ -48,9 +53,9 @@ class PastRun:
 
 @dataclass(frozen=True, slots=True)
 class RunHistory:
-    """The runs that the masters have a record of, newest first.
+    """The runs that are recorded on the masters, newest first.
 
-    ``unreadable`` lists the runs that could not be read, with the reason for each.
+    ``unreadable`` maps the id of each run that could not be read to the reason.
     """
 
     runs: tuple[PastRun, ...] = ()
@@ -58,15 +63,19 @@ class RunHistory:
 
 
 def had_plan(records: RecordsByHost) -> bool:
-    """Return whether a step of a plan has started. Backups, salvages and rehearsals leave markers but have no plan."""
-    phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage stages etcd, too
+    """Return whether the markers show that a step of a plan has started.
+
+    The backup, salvage and rehearsal commands also leave markers, but have no plan.
+    """
+    phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage also runs a stage step, to get an etcd binary
     return any(record.step.partition(".")[0] in phases for host_records in records.values() for record in host_records)
 
 
 def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
     """Work out what can still be done with each run. The runs are given and returned newest first.
 
-    An unreadable run may have been a restore, so it counts as superseding all earlier runs.
+    ``unreadable`` has the ids of runs that could not be read. Such a run may have been a restore, so it counts as
+    superseding all earlier runs.
     """
     finishes = [run.plan for run in observed if run.plan.kind == "finish" and not _stopped_in(run)]
     finished = {name: plan.run for plan in finishes for name in _finished_by(plan)}
@@ -88,10 +97,10 @@ def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ())
 
 
 def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier_undos: bool) -> tuple[str, ...]:
-    """Return the other runs whose files a finish of this run deletes.
+    """Return the ids of the other runs whose files are also deleted when `finish` cleans up after ``run``.
 
-    These are the runs that it has undone or taken over. ``include_earlier_undos`` adds all earlier aborts and rollbacks
-    and the runs that they have undone, because no command can use their files any more.
+    These are the runs that ``run`` has undone or taken over from. ``include_earlier_undos`` adds all earlier aborts and
+    rollbacks, and the runs that those have undone, because their files are of no use to any command.
     """
     by_name = {other.plan.run: other for other in runs}
     earlier = runs[runs.index(run) + 1 :] if include_earlier_undos else ()

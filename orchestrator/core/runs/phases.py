@@ -1,29 +1,37 @@
 """The phases of a restore in their order, and the theory of operation.
 
+Terms
+
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
+machine on which this tool runs. A step is one action on one host, and markers are the files in which the host records
+the step's start and result. A probe is a read-only check of a condition. A claim is the file that reserves a master for
+one run.
+
 Theory of operation
 
 1. A plan is data, and a run executes that data and nothing else. Gathering facts and planning change nothing.
 2. The hosts are the source of truth. The journal on the laptop is only history, so another laptop can continue a run
    with nothing but the inventory.
-3. An action runs once per attempt, detached from the process that started it. If an action died (it started, recorded
-   no result and is no longer running), a probe determines its effect. It runs again only in a later attempt, and only
-   if its step is rerunnable. Consecutive actions on one host that need no probe in between are sent in one SSH call,
-   which stops at the first failure. The next query to that host is sent in the same call.
-4. Settle, then fence. Every attempt first takes each host's lock, which waits for older actions to finish (settling).
-   It then writes a higher attempt number there (fencing). Every action compares its own attempt number with that one,
-   under the lock, before it changes anything.
-5. A phase ends with a barrier, which opens when a probe shows that every master is done. One failed master keeps it
-   closed. A quorum can go through some phases without a late master; `core.plans.late` explains which and why. All
-   responses must come from the same five seconds, so a master that finished earlier is queried again.
-6. Whatever is stopped is also held. From the stop phase to the start phase, a systemd drop-in and a hold file keep
+3. An action runs once per attempt, detached from the process that started it. An action has died if it started,
+   recorded no result and has stopped running. A probe then determines its effect. The action runs again only in a later
+   attempt, and only if its step is marked as rerunnable. Consecutive actions on one host are sent in one SSH call if
+   they need no probe in between. That call stops at the first failure, and also carries the next query to the host.
+4. Every attempt first takes each host's lock, which makes it wait for older actions to finish (settling). It then
+   writes a higher attempt number there (fencing). Before an action changes anything, it takes the lock and compares
+   its own attempt number with the number on the host.
+5. A phase ends with a barrier, which opens when a probe shows that every master is done. One failed master keeps the
+   barrier closed. All responses must come from the same five seconds, so a master that finished earlier is queried
+   again. In some phases, a quorum can continue without a late master, which is a master that is unreachable, fails or
+   is too slow. `core.plans.late` explains in which phases, and why.
+6. Whatever is stopped is also held: from the stop phase to the start phase, a systemd drop-in and a hold file keep
    every stopped unit down, even through reboots. A service counts as stopped only if none of its processes is alive.
-   On all masters, etcd's clients stop before etcd. An API server that has lost its etcd closes its port but stays alive
-   for a minute, and would then serve its old cache on top of the restored data. A process may still start again after
-   it was stopped. The run moves the data without waiting for that, because the move can be undone, but the barrier of
-   the commit phase opens only if nothing has started for two seconds. An action that moves data holds the lock of
-   etcd's database.
-7. A run never deletes what it did not create. It renames such files, adding the run's id.
-8. No master starts until every master is proven to be in the same state, or is late and held.
+   On all masters, etcd's clients stop before etcd. The reason is that an API server which has lost its etcd closes its
+   port but stays alive for a minute, and would then serve its old cache on top of the restored data.
+   A stopped process could still start again. The run moves the data without waiting to rule that out, because the move
+   can be undone. But the barrier of the commit phase opens only if nothing has started for two seconds. An action that
+   moves data also takes the lock of etcd's database.
+7. A run never deletes files that it did not create. It renames them instead, and adds the run's id to their names.
+8. No master starts until every master is verified to be in the same state, or is late and held.
 9. A host's failure is a value. Only a failure of this tool itself is an exception.
 
 A resumed run continues at the last phase in which any step has started, according to the markers on the hosts. It
@@ -41,13 +49,16 @@ from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
 GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
-"""The step name under which claims are released after a failed claim phase. The normal name would leave a marker of
-the release phase, which would tell the next attempt that the run is complete."""
+"""The step name under which claims are released after a failed claim phase. The normal name, `release.claim`, would
+leave a marker of the release phase. That marker would tell the next attempt that the run is complete."""
 
 
 @dataclass(frozen=True, slots=True)
 class PhaseRule:
-    """The defaults of a phase in every strategy. After a ``destructive`` phase, only a rollback undoes the run."""
+    """The default title of a phase, and whether the phase is destructive.
+
+    Once a destructive phase has started, only a rollback undoes the run.
+    """
 
     title: str
     destructive: bool = False
@@ -68,6 +79,7 @@ PHASES: dict[PhaseName, PhaseRule] = {
     PhaseName.WORKERS: PhaseRule("restart the workers", destructive=True),
     PhaseName.RELEASE: PhaseRule("release the hosts", destructive=True),
 }
+"""The defaults for each phase of a restore, in the usual order of the phases."""
 
 
 def last_started_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
@@ -89,7 +101,7 @@ def waits_for_operator(phase: Phase) -> bool:
 
 
 def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Step]:
-    """Return the steps that release these hosts if the claim phase has failed. Other failures keep the claims."""
+    """Return the steps that release these hosts if ``failed`` is the claim phase. Other failures keep the claims."""
     release = plan.phase(PhaseName.RELEASE)
     if failed.name is not PhaseName.CLAIM or release is None:
         return []

@@ -1,6 +1,10 @@
-"""Decisions during a run: which steps are done, which run together, and which error a failure leads to.
+"""Decisions during a run: which steps are done, which steps run together, and which error results from a failure.
 
-Progress is never stored. It is always derived from the markers on the hosts.
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. A probe is a
+read-only check, and a barrier is the probe that ends a phase. A hook is a command from the operator's inventory.
+
+Progress is never stored. It is always derived from the markers, or records: the files in which a host records the start
+and the result of each step.
 """
 
 from __future__ import annotations
@@ -29,20 +33,20 @@ from orchestrator.errors import (
 )
 
 CLAIMED_BY_ANOTHER = 11
-"""The exit status of templates/host/claim/take.sh if another run holds the host."""
+"""The exit status of templates/host/claim/take.sh if another run has already reserved the host."""
 
 
 class PriorResult(StrEnum):
     """The result of a step in earlier attempts, according to its markers."""
 
-    NEVER = "never"
+    NEVER = "never"  # no attempt has started the step
     DONE = "done"
     FAILED = "failed"
-    DIED = "died"
+    DIED = "died"  # the step has started, but has recorded no result
 
 
 def records_for_step(step: Step, records: Mapping[str, Sequence[ActionRecord]]) -> Sequence[ActionRecord]:
-    """Return the markers that concern a step: those on its host, or those on all hosts for a laptop hook."""
+    """Return the markers that concern a step. These are on the step's host, or on all hosts for a ``LocalHook``."""
     if isinstance(step.act, LocalHook):
         return [record for host_records in records.values() for record in host_records]
     return records.get(step.host, ())
@@ -121,7 +125,7 @@ def phase_rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
 
     Yield each round's steps, and the maximum number of seconds for which a host waits for the previous host.
     """
-    if phase.name is PhaseName.STOP:  # hold all hosts first, so that a failed hold causes no outage
+    if phase.name is PhaseName.STOP:  # block restarts on all hosts first, so that a failure to do so causes no outage
         yield [step for step in phase.steps if not starts_outage(step)], 0.0
         yield [step for step in phase.steps if starts_outage(step)], 0.0
     elif phase.order is Order.STAGGERED:
@@ -147,8 +151,9 @@ def batchable_step_count(
 ) -> int:
     """Return how many of the next steps fit into one SSH call.
 
-    They must be plain commands on the same host, with no probe in between. If ``time_has_passed`` since the last
-    barrier, a step's own probes must run before its action, so such a step starts a new call.
+    The steps must be plain commands on the same host, with no probe in between. ``time_has_passed`` means that the run
+    was resumed or has waited for the operator, so the hosts may have changed since the last barrier. A step's own
+    probes must then run before its action, so a step with probes starts a new call.
     """
     count = 1
     for previous, step in pairwise(steps):
@@ -168,9 +173,10 @@ def batchable_step_count(
 
 
 def trailing_query(step: Step, phase: Phase) -> Query | None:
-    """Return the query to send in the same SSH call as the step, if there is exactly one.
+    """Return the query to send in the same SSH call as the step, or None unless exactly one query qualifies.
 
-    This is the query that waits for the step's effect or, after the host's last step, the host's query in the barrier.
+    A query qualifies if it waits for the step's effect. After a host's last step, that host's query in the barrier also
+    qualifies.
     """
     queries: Sequence[Query] = ()
     if step.done_if and step.done_if.wait_s:
@@ -271,8 +277,8 @@ def _halted_error(
 def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resumed: bool) -> HaltedError:
     """Return the error for hosts that failed in the workers phase.
 
-    If a worker is still unreachable in a resumed run, the suggested command skips it. `restart-workers` can restart
-    that worker if it comes back.
+    If a worker is still unreachable in a resumed run, the suggested command skips that worker. If the worker comes back
+    later, the operator can restart it with `restart-workers`.
     """
     text = one_per_line(PhaseName.WORKERS, truncate_list([str(result) for result in failures]))
     workers = {host.name for host in plan.inventory.workers}
@@ -291,4 +297,5 @@ def suggest_resume(run: str, *flags: str) -> NextStep:
 
 
 def _unproven_error(text: str, run: str) -> UnprovenError:
+    """Return the error for members that have started but could not be verified to have the expected data."""
     return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), suggest_resume(run))

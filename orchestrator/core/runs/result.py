@@ -1,4 +1,7 @@
-"""The results of steps and runs. A failure on a host is a value, not an exception."""
+"""The results of a step (one action on one host) and of a run (one execution of a plan).
+
+A failure on a host is a value, not an exception. A probe is a read-only check, such as whether a step had its effect.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,13 @@ class StepResult:
     """The result of a step.
 
     Attributes:
+        answer: YES for a success. For a failure: NO, WRONG if waiting will not help, or UNKNOWN if a host did not
+            respond.
+        reason: Why the step failed.
         outcome: The outcome of the step's action, or None if the action did not run.
-        unreachable: The hosts that did not respond. A step's probes may query other hosts than its own.
+        unreachable: The hosts that did not respond. A step's probes may also query hosts other than the step's own.
         slow: The hosts in ``unreachable`` that accepted a connection but did not respond in time.
-        is_repeat: Whether an earlier attempt has already run the action.
+        is_repeat: Whether the action had already run before the run was resumed.
     """
 
     step: Step
@@ -67,14 +73,20 @@ class StepResult:
 
 @dataclass(slots=True)
 class RunResult:
-    """The result of a finished run. Points in time are seconds on the coordinator's clock.
+    """The result of a finished run. Points in time (`_at_s`) are seconds on this process's monotonic clock.
 
     Attributes:
+        proof: The hashes that show that the etcd members have the expected data, if the run verified them.
+        failed_workers: The hosts on which the restart of the workers phase failed.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         next_step: The command to suggest if workers have failed.
         down: The components that are still down, by host.
-        paused_s: The time spent in the volumes phase, which does not count as outage.
-        dwell_s: The time that barriers waited to see the hosts stay down.
+        stopped_at_s: When the run began to stop the first service.
+        up_at_s: When the outage ended (see ``outage_s``).
+        etcd_down_at_s: When the run began to stop etcd.
+        etcd_up_at_s: When every member was running again and verified.
+        paused_s: The time spent restoring persistent volumes. This pause does not count as outage.
+        dwell_s: The time spent watching the stopped services to make sure that they stay down.
     """
 
     proof: Proof | None = None
@@ -93,8 +105,8 @@ class RunResult:
     def outage_s(self) -> float | None:
         """The seconds of outage, excluding pauses, or None if nothing was stopped.
 
-        The outage starts with the first stopped service. It ends when every API server is ready and the controllers run
-        or, if no API server is checked, when every member is proven to be restored.
+        The outage starts with the first stopped service. It ends when every API server is ready and the controllers are
+        running. If no API server is checked, it ends when every member is verified to be restored.
         """
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
@@ -102,9 +114,9 @@ class RunResult:
 
     @property
     def etcd_outage_s(self) -> float | None:
-        """The seconds from the start of the down phase until every member is proven to be restored, excluding pauses.
+        """The seconds from the start of etcd's shutdown until every member is verified, excluding pauses.
 
-        This is None unless a single attempt covered the whole period.
+        This is None unless a single invocation of this tool covered the whole period.
         """
         if self.etcd_down_at_s is None or self.etcd_up_at_s is None:
             return None

@@ -1,4 +1,9 @@
-"""The progress of a run by phase and host, derived from the markers on its hosts."""
+"""The progress of a run by phase and host, derived from the markers on its hosts.
+
+A run is one execution of a plan. It claims (reserves) the masters first, and releases them last. Markers, or records,
+are the files in which a host records each step. A barrier is the check that ends a phase. A late master is one that the
+run has skipped for the time being, because it was unreachable, failed or was too slow.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +34,8 @@ class ProgressState(StrEnum):
 
     DONE = "done"
     RUNNING = "running"
-    DOUBT = "in doubt"  # an action failed or died, and only a probe can show what it did
-    LEFT = "left"
+    DOUBT = "in doubt"  # an action failed or was interrupted, and only a check of the host can show what it did
+    LEFT = "left"  # steps remain to be done
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +61,10 @@ class PhaseState:
 
 
 def is_released(plan: Plan, records: RecordsByHost) -> bool:
-    """Return whether the run is complete, because it has released every master that has markers of it.
+    """Return whether the run is complete, which means that it has released every master that has its markers.
 
-    A master that was replaced after the run has no markers. An unreachable master is ignored. If it still has the run's
-    claim, the run counts as open again once that master responds.
+    A master that was replaced after the run has no markers. An unreachable master is ignored. If such a master still
+    has the run's claim, the run counts as unfinished again once the master responds.
     """
     release = plan.phase(PhaseName.RELEASE)
     steps = release.steps if release else ()
@@ -79,9 +84,9 @@ def masters_without_markers(plan: Plan, records: RecordsByHost) -> tuple[str, ..
 def replaced_masters(plan: Plan, records: RecordsByHost) -> tuple[str, ...]:
     """Return the masters that were replaced after the run had started all masters.
 
-    Such a master has no markers of the run. A majority of the masters must report that the run got this far, because a
-    minority could have forged its markers. Late masters are excluded: they were never started, so they may still have
-    the old data.
+    Such a master has no markers of the run. A majority of the masters must report that the run has started all masters,
+    because a minority could have forged its markers. Late masters are excluded: they were never started, so they may
+    still have the old data.
     """
     blank = masters_without_markers(plan, records)
     others = [host for host in plan.masters if host in records and host not in blank]
@@ -156,15 +161,15 @@ def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[
 
 
 def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str] = ()) -> dict[str, str]:
-    """Return a message for each master that lacks a marker which it must have.
+    """Return a message for each master that lacks the marker of a step that must have run there.
 
-    A phase starts only after the barrier of the previous phase, so the markers of all earlier phases must exist. If one
-    is missing, the host was reinstalled or reset, or its state directory was removed. Another host may also have forged
-    the markers of a later phase, so the message names the hosts that are furthest ahead.
+    A phase starts only after the barrier of the previous phase, so the markers of all earlier phases must exist. If a
+    marker is missing, the host was reinstalled or reset, or its state directory was removed. Alternatively, another
+    host has forged the markers of a later phase, so the message names the hosts that are furthest ahead.
 
-    There are three exceptions. The ``excluded`` masters are not checked. A late master needs no markers from the phase
-    in which it fell behind. A master that was replaced after the restore was proven needs none at all, because the
-    remaining steps do not depend on its data.
+    There are three exceptions. The ``excluded`` masters are not checked. A late master needs no markers for the phase
+    in which it fell behind, or for later phases. A master that was replaced after the restore was verified needs no
+    markers at all, because the remaining steps do not depend on its data.
     """
     checked = set(plan.masters) - set(excluded) - set(replaced_masters(plan, records))
     late = late_masters(plan, records)
@@ -174,7 +179,7 @@ def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str
     messages: dict[str, str] = {}
     for index, phase in enumerate(plan.phases[:last]):
         for step in phase.steps:
-            # Uploads leave no marker, nor do steps skipped as already done. A laptop hook has markers on many hosts.
+            # Uploads and steps that were skipped as already done leave no marker. A LocalHook's may be on any master.
             may_have_no_marker = isinstance(step.act, Push | LocalHook) or step.done_if
             is_late = step.host in late and can_wait(step) and index >= max(reached.get(step.host, 0), first)
             if may_have_no_marker or is_late or step.host not in checked or step.host in messages:

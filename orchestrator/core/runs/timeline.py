@@ -1,5 +1,9 @@
 """The timeline of a run over all its attempts, from the laptop's journal or from the markers on the hosts.
 
+A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
+machine on which this tool runs, and the journal is its log of events. Markers are the files in which a host records the
+start and the end of each step.
+
 Markers are converted to journal events, so that the timeline is also available on a laptop without the journal.
 """
 
@@ -18,13 +22,21 @@ from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.text import format_utc
 
 Event = Mapping[str, Any]
+"""One line of the journal, parsed from JSON. Its keys include `kind` and `at_utc`."""
 
 _TIME = re.compile(r"([0-9]{9,11}) ([A-Za-z0-9._-]{1,200})/([0-9]{1,9}(?:-[a-z0-9]{1,32})?)/(started|exit)")
 
 
 @dataclass(frozen=True, slots=True)
 class StepSpan:
-    """One attempt at one step on one host. Times are Unix times, and ``ended_s`` is None if no end is known."""
+    """One attempt at one step on one host.
+
+    Attributes:
+        began_s: The start, as a Unix time.
+        ended_s: The end, as a Unix time, or None if no end is known.
+        ok: Whether the step succeeded.
+        reason: Why the step failed, if that is known.
+    """
 
     host: str
     step: str
@@ -37,7 +49,7 @@ class StepSpan:
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The period in which the services that the run stopped were down.
+    """The period during which a run kept services down.
 
     Attributes:
         began_s: The start, as a Unix time.
@@ -117,8 +129,8 @@ def step_spans(events: Iterable[Event]) -> tuple[StepSpan, ...]:
 def find_outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
     """Return the outage of a run, or None if the run has stopped nothing.
 
-    The outage ends when the barrier of the api phase opens. If that phase has no barrier, it ends when the barrier of
-    the start phase has proven every member.
+    The outage ends when the final check (the barrier) of the api phase passes. If that phase has no barrier, the outage
+    ends when the barrier of the start phase has verified every etcd member.
     """
     api = plan.phase(PhaseName.API)
     last_phase = PhaseName.API if api and api.barrier else PhaseName.START

@@ -1,6 +1,8 @@
 """Detection of runs that `resume` cannot complete, and the command to suggest instead.
 
-This command is the run's "way out": an abort, a rollback, an unlock or a new restore.
+A run is one execution of a plan. The command to suggest is the run's "way out": an abort, a rollback, an unlock or a
+new restore. An attempt is one invocation of this tool that works on the run, and a barrier is the check that ends a
+phase.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ _MEANINGS = {
 def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the command that ends a run which is stuck in ``phase``.
 
-    ``avoid`` lists the masters that may lack the run's files.
+    ``avoid`` lists the masters that may lack the run's files, which are its copy of the snapshot and the old data.
     """
     names = [planned.name for planned in plan.phases]
     if plan.kind == "restore" and not plan.undoes:
@@ -50,7 +52,8 @@ def explain_way_out(command: NextStep) -> str:
 def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the restore command that takes over from a run.
 
-    If the snapshot is already staged, the command uses a master's copy, which every laptop can reach.
+    If the run has already copied the snapshot to the masters, the command uses the copy on a master that is not in
+    ``avoid``. Unlike the original file, that copy is available from any operator's machine.
     """
     masters = plan.inventory.masters
     host = next((master for master in masters if master.name not in avoid), masters[0])
@@ -60,7 +63,8 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     options += without_options(plan)
     options += [word for member in plan.inventory.gone for word in ("--gone", member)]
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
-    if plan.kind == "restore" or plan.inventory.left_out:  # an aided restore may just have failed, and needs a majority
+    # Restore with etcdutl. Kublr's agent (the aided strategy) may just have failed, and needs a majority of masters.
+    if plan.kind == "restore" or plan.inventory.left_out:
         options += ["--strategy", "manual"]
     return suggest_command("restore", *options)
 
@@ -75,7 +79,8 @@ def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orch
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:
     """Return whether another `resume` is pointless after these steps have failed.
 
-    The result is False for a failed hook, which only the operator can assess.
+    The result is False if a hook (a command from the inventory) has failed, because only the operator can assess a
+    hook.
     """
     if any(result.answer is ProbeAnswer.UNKNOWN or isinstance(result.step.act, Hook | LocalHook) for result in failed):
         return False
@@ -91,7 +96,7 @@ def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> b
 def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: RecordsByHost) -> bool:
     """Return whether another `resume` is pointless after a barrier did not open.
 
-    ``earlier`` are the markers that existed before this attempt.
+    ``earlier`` has the steps that the hosts had recorded before this attempt.
     """
     if verdict.answer is ProbeAnswer.UNKNOWN:
         return False
@@ -111,7 +116,7 @@ def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wr
         plan: The run's plan.
         phase: The phase that has failed.
         failed: The hosts that have failed.
-        is_wrong: Whether a probe has found a state that waiting cannot change.
+        is_wrong: Whether a check has found a state that waiting cannot change.
         is_repeat: Whether an earlier attempt has already tried what failed.
     """
     if plan.kind not in ("restore", "abort", "rollback"):
@@ -120,7 +125,8 @@ def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wr
         return False  # the cluster is either unchanged or serving
     if is_wrong:
         return True
-    if phase is PhaseName.START:  # the barrier has waited for ten minutes, and an undo has no snapshot to start from
+    # The start phase has already waited for ten minutes. An undo gets no second try: it has no snapshot to start from.
+    if phase is PhaseName.START:
         return (is_repeat or plan.is_undo) and 2 * len(failed) >= len(plan.masters)
     if phase is PhaseName.API:  # as long as one API server is ready, the cluster serves
         api = plan.phase(phase)

@@ -1,1 +1,1 @@
-"""Plans how a file gets from the laptop or one master to all masters."""
+"""Planning of how a file gets to all masters, from the operator's machine or from one master."""

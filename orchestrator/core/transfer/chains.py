@@ -1,8 +1,9 @@
 """Decides the order in which hosts forward a file to one another.
 
-A chain starts at a sender, which is the laptop or a master that has the whole file. Each host forwards the data to the
-next host as it arrives, so the laptop uploads one copy however many masters there are. All hosts of a chain receive the
-same bytes, so a resumed chain starts at the offset of the host that has received the least.
+A chain starts at a sender, which is the laptop (the operator's machine) or a master that has the whole file. Each host
+forwards the data to the next host as it arrives, so the laptop uploads only one copy, regardless of the number of
+masters. All hosts of a chain receive the same bytes, so a resumed chain starts at the offset of the host that has
+received the least.
 """
 
 from __future__ import annotations
@@ -14,16 +15,16 @@ LAPTOP = ""
 """The name of the sender when a chain starts at the laptop."""
 
 MAX_OFFSET_GAP_FRACTION = 0.02
-"""How far a host may lag behind the first host of a chain from the laptop and still join it, as a fraction of the file.
+"""The largest gap in received bytes, as a fraction of the file, between hosts that share an upload from the laptop.
 
-Up to this much is sent twice to one of the hosts. An interrupted transfer leaves the hosts within a few megabytes of
-each other. A host that is further behind gets the rest from a master.
+The gap is measured from the first host of the chain, which receives those bytes a second time. An interrupted transfer
+leaves the hosts within a few megabytes of each other. A host that is further behind gets the rest from a master.
 """
 
 LATE_S = 5.0
-"""A host is never considered slow until its predecessor has had the whole file for this long."""
+"""The time that a host always gets to finish after its predecessor has the whole file, before it counts as slow."""
 LATE_FRACTION = 0.25
-"""A host may also lag behind its predecessor by this fraction of the time that the predecessor needed."""
+"""That time as a fraction of the predecessor's transfer time. The longer of this time and LATE_S applies."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +55,8 @@ class TransferState:
         received_bytes: For each host that waits for a chain, in inventory order, how many bytes it already has.
         receiving: The hosts that are in a running chain.
         complete: The hosts that have the whole file.
-        links: The (sender, receiver) pairs of masters in which the first can send to the second.
-        slow: The hosts that have delayed others.
+        links: The (sender, receiver) pairs of masters that can transfer a file directly.
+        slow: The hosts that have delayed other hosts. They are placed last in new chains.
     """
 
     size_bytes: int
@@ -69,7 +70,8 @@ class TransferState:
 def next_chains(state: TransferState) -> tuple[Chain, ...]:
     """Return the chains to start now.
 
-    A host that can get the file from a master later waits for that master, instead of getting it from the laptop.
+    If a host can be reached from a master that is still receiving the file, the host waits for that master. It does not
+    get its own upload from the laptop.
     """
     receivers = {receiver for _, receiver in state.links}
     remaining = sorted(
@@ -104,8 +106,8 @@ def first_chains(hosts: Sequence[str], links: frozenset[tuple[str, str]], sender
 def find_slow_host(chain: Chain, complete_for_s: Mapping[str, float], took_s: Mapping[str, float]) -> str:
     """Return the host that delays the hosts after it in the chain, or an empty string if there is none.
 
-    A host is slow if it still lacks the file long after its predecessor has received all of it. The hosts after it are
-    only waiting.
+    A host is slow if it still lacks the file long after its predecessor has received the whole file. The hosts after
+    the slow host do not count as slow, because they are only waiting for it.
 
     For each host that has the whole file, ``complete_for_s`` is the time since it finished, and ``took_s`` is how long
     its transfer took.
@@ -123,7 +125,7 @@ def _make_chain(sender: str, hosts: tuple[str, ...], state: TransferState) -> Ch
 
 
 def _follow_links(sender: str, hosts: Sequence[str], links: frozenset[tuple[str, str]]) -> tuple[str, ...]:
-    """Return the hosts of a chain from the sender, adding the first linked host each time until there is none."""
+    """Return the hosts of a chain from the sender. Each is the first unused host that its predecessor can reach."""
     series: list[str] = []
     while True:
         last = series[-1] if series else sender

@@ -1,8 +1,8 @@
 """Determines which masters can send a file to which others, and which compression they use.
 
-The links between masters are found before anything is changed on the hosts. A link has two conditions. The host key
-that the sender sees when it contacts the receiver must be the key that the laptop knows. The receiver's sshd must also
-accept a key with a forced command.
+The links between masters are found before anything is changed on the hosts. A link has two conditions. First, the
+sender must see the same SSH host key for the receiver as the laptop (the operator's machine) does. Second, the
+receiver's sshd must accept a key with a forced command.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from orchestrator.frozen import Frozen
 
 _PUBLIC_KEY = re.compile(r"ssh-ed25519 [A-Za-z0-9+/]{68}")
 NO_SSHD_REPORT = "the host reported nothing about its sshd"
-"""The reason why a host cannot receive from other masters, if its output gives none."""
+"""The default reason why a host cannot receive from other masters. It applies if the host's output gives no reason."""
 SENDER_EXECUTABLES = frozenset(("ssh", "ssh-keygen", "ssh-keyscan"))
 """The executables that a master needs in order to send to another master."""
 
 
 class TransferCompression(StrEnum):
-    """The compression of a transfer. The best one that every master supports is used."""
+    """The compression of a transfer. A transfer uses the first of these methods that every master supports."""
 
     ZSTD = "zstd"
     GZIP = "gzip"
@@ -41,7 +41,7 @@ class Link(Frozen):
         taker: The master that receives.
         address: The address at which the sender reaches the receiver's sshd.
         port: The port of that sshd.
-        login: The user as whom the sender logs in.
+        login: The user name with which the sender logs in.
         keys: The path of that user's authorized_keys file, to which a temporary key is added.
         host_key: The receiver's host key, such as `ssh-ed25519 AAAA...`.
     """
@@ -61,7 +61,7 @@ class Relay(Frozen):
     Attributes:
         packing: The compression to use.
         links: The routes over which one master can send to another.
-        refused: For each master to which no other master can send, the reason.
+        refused: The masters that cannot receive from any other master, each with the reason.
     """
 
     packing: TransferCompression = TransferCompression.NONE
@@ -99,8 +99,8 @@ class TransferFacts:
     """What `observe/transfer.sh` reports about one master.
 
     Attributes:
-        executables: The relevant executables that are installed.
-        login: The user as whom other masters can log in.
+        executables: The SSH and compression executables that are installed.
+        login: The user name with which other masters can log in.
         authorized_keys: The path of that user's authorized_keys file.
         login_problem: Why a login with a temporary key would fail, or empty if it would work.
         peer_host_keys: The host key that this master sees at each (name, address, port) of the other masters.
@@ -145,8 +145,9 @@ def plan_relay(
 ) -> Relay:
     """Find the links between the masters, and choose the compression.
 
-    All arguments are keyed by master. ``addresses`` has the (address, port) pairs at which the master may be reachable,
-    best first. ``host_keys`` has the host key that the laptop knows, such as `ssh-ed25519 AAAA...`.
+    All arguments are keyed by master. ``addresses`` has the (address, port) pairs at which each master may be
+    reachable, best first. ``host_keys`` has each master's host key as the laptop knows it, such as `ssh-ed25519
+    AAAA...`.
     """
     links = [
         link

@@ -1,1 +1,1 @@
-"""Planners for the commands that undo or clean up another run: abort, rollback, finish and unlock."""
+"""Planners for abort, rollback, finish and unlock, which undo or clean up after an earlier execution of a plan."""

@@ -1,4 +1,7 @@
-"""The plan of an abort, which undoes a run that has not reached its point of no return."""
+"""The plan of an abort, which undoes a run (an execution of a plan) that has not reached its point of no return.
+
+The point of no return is the start phase, in which etcd starts on the restored data.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +75,7 @@ def _revert_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
 
 
 def _restart_phase(target: UndoTarget) -> Phase:
-    """Return the phase that starts etcd on its old data. The barrier requires a quorum only if there was one before."""
+    """Return the phase that starts etcd on its old data. It waits for a quorum only if there was one before the run."""
     barrier = probe_all(target.masters, target.running_query, wait_s=timeouts.PROOF_WAIT_S)
     if target.plan.had_quorum:
         barrier = target.agreement_probe(target.masters, on_old_data=True)
@@ -86,11 +89,14 @@ def _restart_phase(target: UndoTarget) -> Phase:
 
 
 def unstage_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
-    """Yield the step that removes the run's snapshot and the files made from it. The safety snapshot stays."""
+    """Yield the step that removes the run's copy of the snapshot, and the files that were made from that copy.
+
+    The safety snapshot, which the run took of the live cluster before it changed anything, stays.
+    """
     original = target.in_target_run(master)
     paths = [original.snapshot_path]
     if target.plan.strategy == "manual":
         paths += [original.staged_path, f"{original.staged_path}.part", original.tool_path]
-        wal = original.staged_wal_path  # the restore tool first writes it with the suffix `.tmp`
+        wal = original.staged_wal_path  # etcdutl first writes the WAL directory with the suffix `.tmp`
         paths += [wal, f"{wal}.part", f"{wal}.part.tmp"] if wal else []
     yield removal_step(target.plan.run, master, StepName.RELEASE_UNSTAGE, f"remove {original.snapshot_path}", *paths)

@@ -1,4 +1,7 @@
-"""The plan of a finish, which deletes what a run has left on the hosts."""
+"""The plan of `finish`, which deletes what an earlier run (an execution of a plan) has left on the hosts.
+
+This includes the old etcd data that the run has kept for a rollback.
+"""
 
 from __future__ import annotations
 
@@ -23,19 +26,19 @@ from orchestrator.errors import RefusedError, suggest_command
 
 
 class NothingLeftError(RefusedError):
-    """The run has left nothing that a finish could delete."""
+    """The run has left nothing for `finish` to delete."""
 
 
 def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
-    """Return the phases of a finish, which check once more that the members agree and then delete the leftovers.
+    """Return the phases of `finish`, which check once more that the members agree and then delete the leftovers.
 
     Raises RefusedError if the run has not released its hosts yet.
     """
     masters = target.masters
-    # One released master is enough: a master that was replaced after the run has no release marker and no claim.
+    # One released master is enough: a master that was replaced after the run has no record of the run at all.
     if target.claims or not any(leftovers.released for leftovers in target.leftovers.values()):
         raise target.refused("is still open", "resume")
-    if target.plan.kind != "join":  # a join can be finished while other masters have yet to join
+    if target.plan.kind != "join":  # a `join` run can be cleaned up even if other masters have not joined yet
         _require_all_rejoined(target)
     if not any(
         leftovers.paths
@@ -56,7 +59,7 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
 
 
 def _require_all_rejoined(target: UndoTarget) -> None:
-    """Raise RefusedError unless every left-out master has rejoined the restored cluster."""
+    """Raise RefusedError unless every master that was left out of the run has rejoined the restored cluster."""
     cluster_ids = {master.facts.member.live.cluster_id for master in target.masters if master.facts.member.live}
     for host in target.inventory.left_out:
         live = target.facts_by_host[host.name].member.live if host.name in target.facts_by_host else None

@@ -1,8 +1,12 @@
 """The phases and steps that the plans for abort, rollback, finish and unlock share.
 
-An undo is a run of its own, and takes over the claims of the run that it undoes. This ends the earlier run permanently:
-its delayed actions are rejected, and it cannot be resumed. The parts that an undo has in common with a restore
-(stopping services, starting API servers, restarting workers) come from the restore's planner, under the undo's run id.
+A run is one execution of a plan. It claims each master with a file that locks out other runs, and it sets a hold
+(systemd drop-ins and a file) to keep stopped services from starting.
+
+An undo is a run of its own, and takes over the claims of its target, the run that it undoes. This ends the target run
+permanently: its delayed actions are rejected, and it cannot be resumed. The parts that an undo has in common with a
+restore (stopping services, starting API servers, restarting workers) come from the restore's planner, under the undo's
+run id.
 """
 
 from __future__ import annotations
@@ -25,13 +29,14 @@ from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, 
 from orchestrator.errors import RefusedError, suggest_retry
 
 PUT_BACK_TITLE = "put the old data back, if the run has set it aside"
+"""The title of the step that returns a master's old data to its place, whichever way the restore was done."""
 
 
 def refuse_left_out_with_data(target: UndoTarget) -> None:
-    """Raise RefusedError if a left-out master is reachable and has etcd data.
+    """Raise RefusedError if a master that was left out of the run is reachable and has etcd data.
 
-    That data may be restored, or scheduled to be restored. If it met old data with the same cluster id, it would
-    corrupt the cluster.
+    That master may have restored data, or a restore that is scheduled for its next start. If it joined members that
+    have the old data and the same cluster id, it would corrupt the cluster.
     """
     for host in target.inventory.left_out:
         facts = target.facts_by_host.get(host.name)
@@ -47,7 +52,10 @@ def refuse_left_out_with_data(target: UndoTarget) -> None:
 
 
 def undo_claim_phase(target: UndoTarget, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
-    """Return the phase that claims the masters, in the same order on every laptop."""
+    """Return the phase that claims the masters, in the same order on every operator's machine.
+
+    With ``takes_over``, the new claims replace those of the target run.
+    """
     ordered = sorted(masters, key=lambda master: master.name)
     title = f"take over the hosts from run {target.plan.run}, so that it can do nothing more"
     values = {"laptop": target.laptop, "undone": target.plan.run if takes_over else ""}
@@ -64,7 +72,11 @@ def undo_claim_phase(target: UndoTarget, masters: Sequence[Master], *, takes_ove
 
 
 def undo_volumes_phase(target: UndoTarget, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
-    """Return the phase in which a hook or the operator reverts the persistent volumes, if the run changed them."""
+    """Return the phase in which a hook or the operator reverts the persistent volumes.
+
+    Return nothing if the target run has not changed the volumes. ``kind`` is `abort` or `rollback`. ``held`` is a check
+    that the hold is still in place.
+    """
     policy = target.plan.inventory.policies.volumes
     hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
     title = "put the persistent volumes back to their state before the run"
@@ -84,8 +96,9 @@ def undo_volumes_phase(target: UndoTarget, kind: str, held: Probe | None = None)
 def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase, ...]:
     """Return the api phase of an undo, or nothing if there is nothing to start or to wait for.
 
-    ``masters`` are already running. The phase starts all other masters, and then the API servers and controllers that d
-    o not start with etcd. If the cluster can serve, it waits for the API servers on ``masters`` and on the API hosts.
+    ``masters`` are those whose etcd is already running. The phase starts etcd on all other masters. It then starts the
+    API servers and controllers, unless those start together with etcd. If the cluster can serve, the phase waits for
+    the API servers on ``masters`` and on the hosts without etcd.
     """
     api = ApiStartPlanner(target.distro, target.run, _manifests_moved_by(target))
     can_serve = target.plan.had_quorum or target.has_phase_started(PhaseName.START)
@@ -103,7 +116,10 @@ def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase
 
 
 def _manifests_moved_by(target: UndoTarget) -> str:
-    """Return the id of the run that has moved the static pods' manifests. A rollback moves them itself."""
+    """Return the id of the run that has moved the static pods' manifests away.
+
+    For a rollback this is the rollback itself, and for an abort it is the target run.
+    """
     return target.run if target.has_phase_started(PhaseName.START) else target.plan.run
 
 
@@ -173,7 +189,10 @@ def undo_release_phase(
 
 
 def revert_renames_step(target: UndoTarget, master: Master) -> Step:
-    """Return the step that reverses the renames of a manual restore, on a master that the restore never started."""
+    """Return the step that reverses the renames with which a restore swapped etcdutl's output for the old data.
+
+    The step is only for a master on which etcd never started with the restored data.
+    """
     original = target.in_target_run(master)
     values = {
         "member": master.etcd.member_path,
@@ -196,8 +215,8 @@ def removal_step(owner_run: str, master: Master, name: str, title: str, *paths: 
 def undo_release_step(master: Master) -> Step:
     """Return the step with which an undo releases a host.
 
-    Its name differs from that of a restore's release step, which also runs if the claim phase fails. An undo that fails
-    while claiming must keep its hosts.
+    The step's name differs from that of a restore's release step. That step also runs if the claim phase fails, but an
+    undo that fails while claiming must keep its claims.
     """
     return script_step(StepName.RELEASE_HOST, master, "release the host", rerunnable=True)
 
@@ -213,7 +232,7 @@ def undo_phase(
     destructive: bool = False,
     note: str = "",
 ) -> Phase:
-    """Return a phase of an undo. Unlike ``make_phase``, this takes no defaults from the phases of a restore."""
+    """Return a phase of an undo. It takes no default title or ``destructive`` flag from the phases of a restore."""
     return Phase(
         name=name,
         title=title,

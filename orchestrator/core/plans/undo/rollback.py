@@ -1,4 +1,8 @@
-"""The plan of a rollback, which puts every master's old data back after the point of no return."""
+"""The plan of a rollback, which puts every master's old data back after a restore has passed its point of no return.
+
+The point of no return is the start phase, in which etcd starts on the restored data. "The run" is the execution of the
+restore that is rolled back. It has kept the old data under another name.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,10 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
 
 
 def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:
-    """Yield the findings that suggest that rolling back this restore is a mistake."""
+    """Yield a finding for each sign that rolling back this restore is a mistake.
+
+    ``superseded_by`` has the run ids of later restores that are still in effect.
+    """
     if not plan.had_quorum:
         problem = (
             f"the cluster had no quorum before run {plan.run}: its old data will probably not serve, "
@@ -69,8 +76,8 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
 def _require_old_quorum(target: UndoTarget) -> None:
     """Raise RefusedError if old data is missing, or if a quorum would need masters that had no data before the run.
 
-    Lost masters alone do not prevent a rollback. It returns the remaining masters to their state before the run, and
-    releases them for a new restore.
+    Lost masters alone do not prevent a rollback. The rollback returns the remaining masters to their state before the
+    run, and releases them for a new restore.
     """
     target.require_old_data(is_set_aside=True)
     if (
@@ -135,8 +142,8 @@ def _workers_phase(target: UndoTarget) -> Phase:
 def _start_phase(target: UndoTarget) -> Phase:
     """Return the phase that starts etcd on the masters that have old data.
 
-    A master without old data starts only after the others have a quorum. If it started with them, it could vote without
-    having the entries that it once acknowledged.
+    A master without old data starts only after the other masters have a quorum. If it started together with them, it
+    could vote without having the entries that it once acknowledged.
     """
     masters = target.masters_with_data
     steps = (step for master in masters for step in start_steps(target, master, target.rolled_back_query))

@@ -1,4 +1,8 @@
-"""The run that an undo applies to, and the queries and summaries that the undo plans share."""
+"""The target of an undo, and the queries and summaries that the undo plans share.
+
+A run is one execution of a plan. An undo (abort, rollback, finish or unlock) is a run of its own, and its target is the
+earlier run that it reverts or cleans up. The old data is what etcd had before the target run.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +35,10 @@ class RunLeftovers:
     """What a run has left on one master.
 
     Attributes:
-        kept: The state of the old data: `whole` if it is kept, `none` if there was none, or empty if it is gone.
+        kept: The state of the old data that the run set aside: `whole` if it is complete, `none` if the master had no
+            data, or empty if no such data is found.
         paths: The paths that `finish` deletes, each with its size in bytes.
-        released: Whether the run has released this master.
+        released: Whether the run has given up its reservation of this master, which is its last step there.
         is_missing: Whether the old data is neither in its original location nor set aside. Its disk may be unmounted.
     """
 
@@ -51,12 +56,12 @@ class UndoTarget:
         plan: The plan of the target run.
         run: The id of the undo itself.
         laptop: The name of the machine that runs the undo.
-        records: The markers of the target run's steps, by host.
+        records: What each host has recorded about the target run's steps.
         leftovers: What the target run has left, by host.
-        claims: The target run's claims, by host.
-        holds: The run that keeps a host's services down, by host.
-        other_leftovers: What other runs have left that a finish also deletes, by run and host.
-        down: The components that are down because of the target run or the runs that it took over.
+        claims: The target run's claims, by host. A claim is the file that reserves a master for one run.
+        holds: For each host whose services are kept from starting (held), the id of the run that holds them.
+        other_leftovers: The leftovers of other runs that `finish` also deletes, by run and then by host.
+        down: The components that are down, by host. The target run stopped them, or a run from which it took over.
     """
 
     plan: Plan
@@ -84,7 +89,7 @@ class UndoTarget:
 
     @property
     def machines(self) -> tuple[Master | ApiHost, ...]:
-        """All hosts that a rollback stops."""
+        """The masters and the API hosts, which are all hosts whose services a rollback stops."""
         return (*self.masters, *self.api_hosts)
 
     @property
@@ -103,7 +108,7 @@ class UndoTarget:
         return tuple(master for master in self.masters if self.old_data_state(master) == "none")
 
     def old_data_state(self, master: Master) -> str:
-        """Return `whole` if the master's old data exists, `none` if it never had any, or empty if the data is gone."""
+        """Return `whole` if the master's old data exists, `none` if it had no data, or empty if the data is gone."""
         leftovers = self.leftovers[master.name]
         if not self.is_behind(master):
             return leftovers.kept
@@ -118,9 +123,9 @@ class UndoTarget:
     def require_old_data(self, *, is_set_aside: bool) -> None:
         """Raise RefusedError if a master's old data is missing.
 
-        A plan that is made while the data's disk is unmounted would have wrong paths. With ``is_set_aside``, for a
-        rollback, the data must be where the run moved it. Otherwise, for an abort, it may also be in its original
-        location.
+        A plan that is made while the data's disk is unmounted would have wrong paths. A rollback passes
+        ``is_set_aside=True``: the data must be where the target run moved it. An abort passes False: the data may also
+        be in its original location.
         """
         for master in self.masters:
             if is_set_aside and not self.old_data_state(master):
@@ -139,7 +144,7 @@ class UndoTarget:
                 )
 
     def is_behind(self, master: Master) -> bool:
-        """Return whether the run continued without this master before its old data was set aside."""
+        """Return whether the run skipped this master as slow or unreachable before setting its old data aside."""
         is_kept = self.leftovers[master.name].kept or self.has_step_started(StepName.COMMIT_PLACE, master.name)
         return not is_kept and master.name in late_masters(self.plan, self.records)
 
@@ -197,7 +202,7 @@ class UndoTarget:
             raise self.refused(f"took over from run {self.plan.undoes}: there is no state to return to", "resume")
 
     def refused(self, reason: str, command: str) -> RefusedError:
-        """Return the error for an undo that is not possible, suggesting ``command`` instead."""
+        """Return the error for an undo that is not possible. The error suggests running ``command`` instead."""
         run = self.plan.run
         return RefusedError(f"run {run} {reason}", suggest_command(command, run))
 
@@ -209,7 +214,7 @@ class UndoTarget:
         return query_script("commit/is_unstarted.sh", values, "that run has started nothing")
 
     def untouched_query(self, master: Master) -> Script:
-        """Return the query that checks that the old data is in place, and that no restore has replaced it or will."""
+        """Return the query that checks that the old data is in place, and that no restore is done or scheduled."""
         kept = self.in_target_run(master).kept_path
         values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
         if self.plan.strategy == "manual":
@@ -243,7 +248,7 @@ class UndoTarget:
         return query_script("start/is_running.sh", {"units": present}, "every unit runs")
 
     def agreement_probe(self, masters: Sequence[Master], *, on_old_data: bool) -> Probe:
-        """Return the probe that checks that the members agree.
+        """Return the check that the members have equal data and a quorum.
 
         With ``on_old_data``, the members must also have the cluster id from before the run, if that id is known.
         """
@@ -267,7 +272,7 @@ def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dic
 
 
 def describe_undo_loss(kind: str, target: UndoTarget) -> tuple[str, ...]:
-    """Describe what the cluster or the operator loses through this kind of undo."""
+    """Describe what the cluster or the operator loses through an undo. ``kind`` is the name of the undo command."""
     run, restored = target.plan.run, target.plan.restored
     if kind == "finish" and target.plan.kind == "join":
         return ("the data of the failed member; the member that replaced it is proven first",)
@@ -297,13 +302,14 @@ def describe_undo_loss(kind: str, target: UndoTarget) -> tuple[str, ...]:
             f"{empty} had no old data, and gets an empty volume: it is started once the others have a quorum, but "
             "rejoins only with `orchestrator join`"
         )
-    return (*texts, *left_out_warnings(target.inventory, "aided"))  # the old cluster would accept its old members again
+    # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
+    return (*texts, *left_out_warnings(target.inventory, "aided"))
 
 
 def _revision_warning(target: UndoTarget, newest: int) -> str:
     """Return the warning that revisions go back.
 
-    A rollback puts etcd's files back unchanged, and only a new restore could bump their revision.
+    A rollback puts etcd's files back unchanged. Only a new restore could increase (bump) their revision.
     """
     back = f"revisions go back, from {newest} to those of the old data, without a bump"
     if target.inventory.policies.workers.restart is Restart.NONE:
@@ -316,7 +322,8 @@ def _revision_warning(target: UndoTarget, newest: int) -> str:
 def estimate_undo(kind: str, target: UndoTarget) -> Estimate:
     """Estimate the duration of an undo.
 
-    An undo uploads and copies nothing. A rollback reads the old data if the restore has copied it.
+    An undo uploads and copies nothing. But if the restore has copied the old data, a rollback reads that data to verify
+    it.
     """
     if kind == "rollback" and target.plan.snapshot:
         restore = estimate_restore(target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy)

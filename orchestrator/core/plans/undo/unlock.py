@@ -1,4 +1,4 @@
-"""The plan of an unlock, which releases the hosts of a run that has not stopped anything."""
+"""The plan of an unlock, which releases the hosts of a run (an execution of a plan) that has not stopped anything."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from orchestrator.errors import RefusedError, suggest_command
 def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     """Return the phases of an unlock.
 
-    A join can be unlocked even after it has stopped its failed member, which then stays down. Raises RefusedError if
-    any other run has started to stop services.
+    A `join` run can be unlocked even after it has stopped the failed member, which then stays down. Raises RefusedError
+    if the run is of any other kind and has started to stop services.
     """
     target.refuse_if_it_took_over()
     if target.plan.kind != "join" and (target.has_phase_started(PhaseName.STOP) or target.holds or target.down):
@@ -35,7 +35,7 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
 
 
 def _cleanup_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
-    """Yield the steps that delete what the run has staged on the host. A snapshot contains every Secret."""
+    """Yield the steps that delete the files which the run has copied to the host. A snapshot contains every Secret."""
     match target.plan.kind:
         case "restore":
             yield from unstage_steps(target, master)
