@@ -1,4 +1,4 @@
-"""Runs the product as a process."""
+"""Run `orchestrator snapshot` as a subprocess."""
 
 from __future__ import annotations
 
@@ -12,20 +12,22 @@ from typing import Any
 
 
 @dataclass(frozen=True)
-class Ended:
+class CommandResult:
     code: int
     out: str
     err: str
 
 
-def orchestrator(*words: str | Path) -> Ended:
+def orchestrator(*words: str | Path) -> CommandResult:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", *map(str, words)]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)
-    return Ended(done.returncode, done.stdout, re.sub(r"^log: .*\n", "", done.stderr, flags=re.MULTILINE))
+    process = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)
+    return CommandResult(
+        process.returncode, process.stdout, re.sub(r"^log: .*\n", "", process.stderr, flags=re.MULTILINE)
+    )
 
 
 def document(*words: str | Path) -> Any:
-    ended = orchestrator(*words, "--json", "--quiet")
-    assert ended.code == 0, ended
-    assert ended.err == ""
-    return json.loads(ended.out)
+    result = orchestrator(*words, "--json", "--quiet")
+    assert result.code == 0, result
+    assert result.err == ""
+    return json.loads(result.out)

@@ -1,4 +1,4 @@
-"""The command line of a fleet."""
+"""Build `orchestrator fleet` command lines."""
 
 from __future__ import annotations
 

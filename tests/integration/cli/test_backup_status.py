@@ -12,7 +12,7 @@ import yaml
 from tests.support.ports import free_ports
 
 
-def test_an_unreachable_master_reaches_prometheus_and_nagios(tmp_path: Path) -> None:
+def test_unreachable_master_is_reported_to_prometheus_and_nagios(tmp_path: Path) -> None:
     inventory, metrics = tmp_path / "prod-1.yml", tmp_path / "prod-1.prom"
     masters = {"master-1": {"address": "127.0.0.1", "port": free_ports(1)[0]}}
     workers = {"worker-1": {"address": "127.0.0.1", "port": free_ports(1)[0]}}
@@ -26,8 +26,8 @@ def test_an_unreachable_master_reaches_prometheus_and_nagios(tmp_path: Path) -> 
     inventory.write_text(yaml.safe_dump({**declared, "policies": {"volumes": "none"}}))
     words = ("backup", "status", "-i", str(inventory), "--nagios", "--prometheus", str(metrics))
     environment = {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}
-    ended = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "orchestrator", *words], env=environment, capture_output=True, text=True, check=False
     )
-    assert (ended.returncode, "UNKNOWN - no answer from master-1" in ended.stdout) == (3, True), ended
+    assert (result.returncode, "UNKNOWN - no answer from master-1" in result.stdout) == (3, True), result
     assert 'etcd_backup_master_up{cluster="prod-1",host="master-1"} 0\n' in metrics.read_text()

@@ -1,4 +1,4 @@
-"""What becomes of a command that cannot write its answer: two lines and an exit code, never a traceback."""
+"""A command that cannot write its output prints two lines and sets an exit code, without a traceback."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.support.ports import free_ports
 PROGRAM = (sys.executable, "-m", "orchestrator")
 
 
-class Full(io.StringIO):
+class FullFile(io.StringIO):
     """A file on a full disk."""
 
     def write(self, _: str) -> int:
@@ -31,28 +31,28 @@ class Full(io.StringIO):
 
 
 @pytest.mark.parametrize("arguments", [("--help",), ("schema", "plan"), ("check", "--help")], ids=" ".join)
-def test_a_full_disk_is_told(arguments: tuple[str, ...]) -> None:
+def test_full_disk_is_reported(arguments: tuple[str, ...]) -> None:
     with Path("/dev/full").open("w") as full:
-        ended = subprocess.run([*PROGRAM, *arguments], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
-    assert ended.returncode == 1
-    assert [line for line in ended.stderr.splitlines() if not line.startswith("log: ")] == [
+        result = subprocess.run([*PROGRAM, *arguments], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+    assert result.returncode == 1
+    assert [line for line in result.stderr.splitlines() if not line.startswith("log: ")] == [
         "error: cannot write to standard output: No space left on device",
         f"next: orchestrator {' '.join(arguments)}",
     ]
 
 
 @pytest.mark.parametrize("arguments", [("schema", "plan"), ("--help",), ("--version",)], ids=" ".join)
-def test_a_reader_that_leaves_changes_nothing(arguments: tuple[str, ...]) -> None:
-    """`orchestrator ... | head -1` ends as without `head`: a run that was restored must not look failed."""
+def test_closed_pipe_does_not_change_exit_code(arguments: tuple[str, ...]) -> None:
+    """A successful restore must not appear to have failed because of `| head -1`."""
     reading, writing = os.pipe()
     os.close(reading)
-    ended = subprocess.run([*PROGRAM, *arguments], stdout=writing, stderr=subprocess.PIPE, text=True, check=False)
+    result = subprocess.run([*PROGRAM, *arguments], stdout=writing, stderr=subprocess.PIPE, text=True, check=False)
     os.close(writing)
-    assert (ended.returncode, ended.stderr) == (0, "")
+    assert (result.returncode, result.stderr) == (0, "")
 
 
-def test_a_result_is_not_lost_with_its_reader() -> None:
-    """Tables are printed by another library, which ends the program when its reader has left."""
+def test_exit_code_survives_closed_pipe_while_printing_tables() -> None:
+    """By default, rich exits the process when the pipe is closed."""
     text = (
         "import sys; from orchestrator.adapters.screen.reporters import make_console\n"
         "from orchestrator.cli.streams import prepare_streams; prepare_streams()\n"
@@ -61,14 +61,14 @@ def test_a_result_is_not_lost_with_its_reader() -> None:
     )
     reading, writing = os.pipe()
     os.close(reading)
-    ended = subprocess.run([sys.executable, "-c", text], stdout=writing, stderr=subprocess.PIPE, check=False)
+    result = subprocess.run([sys.executable, "-c", text], stdout=writing, stderr=subprocess.PIPE, check=False)
     os.close(writing)
-    assert (ended.returncode, ended.stderr) == (10, b"")
+    assert (result.returncode, result.stderr) == (10, b"")
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_closed_streams(closed: str, tmp_path: Path) -> None:
-    """As cron and some services start programs. No file that is opened later may get a standard stream's number."""
+def test_files_do_not_reuse_closed_standard_streams(closed: str, tmp_path: Path) -> None:
+    """cron and some services start commands with closed standard streams."""
     text = (
         "import os, sys; from orchestrator.cli.streams import prepare_streams; prepare_streams()\n"
         f"file = open({str(tmp_path / 'journal')!r}, 'w'); print('result'); print('error', file=sys.stderr)\n"
@@ -78,7 +78,7 @@ def test_closed_streams(closed: str, tmp_path: Path) -> None:
     assert (tmp_path / "journal").read_text() == ""
 
 
-def test_a_file_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+def test_unwritable_file_is_reported(tmp_path: Path) -> None:
     variables = {
         **os.environ,
         "HOME": "/proc",
@@ -86,31 +86,31 @@ def test_a_file_that_cannot_be_written_is_told(tmp_path: Path) -> None:
         "_TYPER_COMPLETE_TEST_DISABLE_SHELL_DETECTION": "1",
     }
     argv = [*PROGRAM, "--install-completion", "bash"]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
-    assert (ended.returncode, ended.stderr.splitlines()[0]) == (
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
+    assert (result.returncode, result.stderr.splitlines()[0]) == (
         1,
         "error: cannot use /proc/.bashrc: No such file or directory",
     )
 
 
 @pytest.mark.parametrize("arguments", [(), ("snapshot",), ("-h",), ("plan", "-h")], ids=" ".join)
-def test_help_is_an_answer(arguments: tuple[str, ...]) -> None:
-    ended = subprocess.run([*PROGRAM, *arguments], capture_output=True, text=True, check=False)
-    assert (ended.returncode, ended.stderr) == (0, "")
-    assert ended.stdout.startswith("Usage: orchestrator")
+def test_help_goes_to_stdout_and_succeeds(arguments: tuple[str, ...]) -> None:
+    result = subprocess.run([*PROGRAM, *arguments], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert result.stdout.startswith("Usage: orchestrator")
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
-        ("finsh", "No such command 'finsh'."),  # and no guess at `finish`, which deletes data
+        ("finsh", "No such command 'finsh'."),  # `finish` deletes data, so it is not suggested
         ("check -i x.yml --override nonsense", "no check 'nonsense' can be overridden; known: "),
         ("restore -i {inventory} --snapshot x.db --confirm Prod", "not confirmed: the cluster is prod-1, not 'Prod'"),
         ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1"),
         ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init"),
     ],
 )
-def test_a_wrong_name_is_refused_before_any_login(typed: str, said: str, tmp_path: Path) -> None:
+def test_wrong_name_is_refused_before_login(typed: str, message: str, tmp_path: Path) -> None:
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(
         "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
@@ -118,17 +118,17 @@ def test_a_wrong_name_is_refused_before_any_login(typed: str, said: str, tmp_pat
     )
     (tmp_path / "x.db").touch()
     argv = [*PROGRAM, *typed.format(inventory=inventory).split()]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False, cwd=tmp_path)
-    assert said in ended.stderr
-    assert "Did you mean" not in ended.stderr
-    assert "connecting" not in ended.stderr
-    assert ended.returncode in (5, 64)
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, cwd=tmp_path)
+    assert message in result.stderr
+    assert "Did you mean" not in result.stderr
+    assert "connecting" not in result.stderr
+    assert result.returncode in (5, 64)
 
 
-def test_a_run_ends_as_it_has_where_its_report_cannot_be_written(
+def test_unwritable_report_does_not_change_run_outcome(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(sys, "stdout", Full())
+    monkeypatch.setattr(sys, "stdout", FullFile())
     print_run_result(CompletedRun(builders.plan(), RunResult(), 1.0), Path("prod.yml"), as_json=True)
     failed = CompletedRun(builders.plan(), RunResult(), 1.0, error=HaltedError("workers failed"))
     with pytest.raises(HaltedError):
@@ -136,14 +136,14 @@ def test_a_run_ends_as_it_has_where_its_report_cannot_be_written(
     assert capsys.readouterr().err.count("cannot write the report: No space left on device\n") == 2
 
 
-def test_the_report_of_a_run_as_json(capsys: pytest.CaptureFixture[str]) -> None:
+def test_run_report_is_printed_as_json(capsys: pytest.CaptureFixture[str]) -> None:
     print_run_result(CompletedRun(builders.plan(), RunResult(), 1.0), Path("prod.yml"), as_json=True)
     document: dict[str, Any] = json.loads(capsys.readouterr().out)
     assert document["kind"] == "result"
 
 
-def test_warnings_of_libraries_do_not_reach_the_operator(tmp_path: Path) -> None:
-    """asyncssh, for one, makes cryptography warn about DSA whenever it is imported."""
+def test_library_warnings_are_hidden(tmp_path: Path) -> None:
+    """For example, importing asyncssh makes cryptography warn about DSA."""
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(
         "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
@@ -151,6 +151,6 @@ def test_warnings_of_libraries_do_not_reach_the_operator(tmp_path: Path) -> None
     )
     variables = {name: value for name, value in os.environ.items() if name != "PYTHONWARNINGS"}
     argv = [*PROGRAM, "check", "-i", str(inventory)]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
-    assert "m1" in ended.stderr + ended.stdout
-    assert "Warning" not in ended.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
+    assert "m1" in result.stderr + result.stdout
+    assert "Warning" not in result.stderr

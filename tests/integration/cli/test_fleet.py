@@ -1,4 +1,4 @@
-"""`fleet` as a user types it, with real processes: whatever happens to one cluster, the others have their lines."""
+"""`fleet` with real processes: a failure in one cluster does not affect the results of the others."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ def snapshot(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def hang(file: Path, name: str) -> None:
-    """Make the backup of that cluster a file that nobody can read to its end."""
+    """Replace the cluster's backup with a FIFO, so that reading it blocks forever."""
     backup = backup_of(file.parent, name)
-    facts = json.loads(backup.with_suffix(".json").read_text())
-    facts["snapshot"]["size_bytes"] = 0
-    backup.with_suffix(".json").write_text(json.dumps(facts))
+    metadata = json.loads(backup.with_suffix(".json").read_text())
+    metadata["snapshot"]["size_bytes"] = 0
+    backup.with_suffix(".json").write_text(json.dumps(metadata))
     backup.unlink()
     os.mkfifo(backup)
 
 
-def test_whatever_is_wrong_with_a_cluster_is_its_line(snapshot: Path, tmp_path: Path) -> None:
+def test_each_cluster_reports_its_own_failure(snapshot: Path, tmp_path: Path) -> None:
     file = make_fleet(tmp_path / "fleet", ("good", "damaged", "gone"), snapshot)
     damaged = backup_of(file.parent, "damaged")
     content = bytearray(damaged.read_bytes())
@@ -47,18 +47,18 @@ def test_whatever_is_wrong_with_a_cluster_is_its_line(snapshot: Path, tmp_path: 
     (file.parent / "clusters" / "broken.yml").write_text("format: 1\n")
     home, junit = tmp_path / "home", tmp_path / "junit.xml"
     words = argv("verify", file, "--json", "--junit", junit)
-    ended = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
-    assert ended.stdout, ended.stderr
-    found = json.loads(ended.stdout)
-    assert_matches_schema("fleet", found)
-    assert {it["cluster"]: (it["verdict"], it["exit_code"]) for it in found["clusters"]} == {
+    result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
+    assert result.stdout, result.stderr
+    report = json.loads(result.stdout)
+    assert_matches_schema("fleet", report)
+    assert {row["cluster"]: (row["verdict"], row["exit_code"]) for row in report["clusters"]} == {
         "good": ("good", 0),
         "damaged": ("bad", 3),
         "gone": ("failed", 64),
         "broken.yml": ("failed", 64),
     }
-    assert ended.returncode == 64
-    assert "(3 of 4 clusters)" in ended.stderr
+    assert result.returncode == 64
+    assert "(3 of 4 clusters)" in result.stderr
     assert leftover_files(home) == []
     suite = Xml.parse(junit).getroot()
     assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("4", "1", "2")
@@ -74,46 +74,49 @@ def test_newest_backup_must_be_what_was_stored(snapshot: Path, tmp_path: Path, a
     for path in (cut, newest):
         path.unlink(missing_ok=True)
         path.write_bytes(content[:8192])
-    change_facts(replaced, snapshot={"size_bytes": len(content), "sha256": "0" * 64})
+    change_metadata(replaced, snapshot={"size_bytes": len(content), "sha256": "0" * 64})
     packed.unlink()
-    small = gzip.compress(content)
-    packed.with_suffix(".db.gz").write_bytes(small[:-8] + bytes(8))
-    change_facts(
-        packed, packed={"size_bytes": len(small), "sha256": hashlib.sha256(small).hexdigest(), "ending": ".gz"}
+    compressed = gzip.compress(content)
+    packed.with_suffix(".db.gz").write_bytes(compressed[:-8] + bytes(8))
+    change_metadata(
+        packed,
+        packed={"size_bytes": len(compressed), "sha256": hashlib.sha256(compressed).hexdigest(), "ending": ".gz"},
     )
     words = argv(action, file, "--json", "--etcd", snapshots.BINARIES)
-    ended = subprocess.run(words, env=environment(tmp_path / "home"), capture_output=True, text=True, check=False)
-    assert {it["cluster"]: it["verdict"] for it in json.loads(ended.stdout)["clusters"]} == dict.fromkeys(names, "bad")
-    assert ended.returncode == 3
+    result = subprocess.run(words, env=environment(tmp_path / "home"), capture_output=True, text=True, check=False)
+    assert {row["cluster"]: row["verdict"] for row in json.loads(result.stdout)["clusters"]} == dict.fromkeys(
+        names, "bad"
+    )
+    assert result.returncode == 3
 
 
-def change_facts(backup: Path, **facts: object) -> None:
+def change_metadata(backup: Path, **metadata: object) -> None:
     path = backup.with_suffix(".json")
-    path.write_text(json.dumps(json.loads(path.read_text()) | facts))
+    path.write_text(json.dumps(json.loads(path.read_text()) | metadata))
 
 
 def test_two_values_of_one_label_are_refused(snapshot: Path, tmp_path: Path) -> None:
     words = argv("verify", make_fleet(tmp_path, ("a",), snapshot), "--label=stage=prod", "--label=stage=test")
-    ended = subprocess.run(words, capture_output=True, text=True, check=False)
-    assert (ended.returncode, "no cluster has both" in ended.stderr) == (64, True)
+    result = subprocess.run(words, capture_output=True, text=True, check=False)
+    assert (result.returncode, "no cluster has both" in result.stderr) == (64, True)
 
 
-def test_hung_cluster_ends_at_its_limit(snapshot: Path, tmp_path: Path) -> None:
+def test_hung_cluster_stops_at_time_limit(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")
     words = argv("verify", file, "--time-limit", "3s")
-    ended = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
-    assert ended.returncode == 4
-    assert "no answer within 3s" in ended.stdout
+    result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
+    assert result.returncode == 4
+    assert "no answer within 3s" in result.stdout
     assert leftover_files(home) == []
 
 
 def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("a", "b"), snapshot), tmp_path / "home"
     words = argv("rehearse", file, "--etcd", snapshots.BINARIES, "--quiet")
-    ended = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
-    assert (ended.returncode, ended.stderr) == (0, "")
-    assert [line.split()[:2] for line in ended.stdout.splitlines()[1:]] == [
+    result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert [line.split()[:2] for line in result.stdout.splitlines()[1:]] == [
         ["a", "good"],
         ["b", "good"],
         ["2", "clusters:"],
@@ -127,14 +130,14 @@ def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     with started(argv("verify", file), env=environment(home), stderr=subprocess.PIPE) as process:
         wait_until(lambda: paths_below(home, "spool-*"))
         process.send_signal(signal.SIGINT)
-        _, told = process.communicate()
+        _, stderr = process.communicate()
     assert process.returncode == 128 + signal.SIGINT
-    assert "error: interrupted" in told
+    assert "error: interrupted" in stderr
     assert leftover_files(home) == []
 
 
-def test_hosts_that_do_not_answer_are_told(snapshot: Path, tmp_path: Path) -> None:
+def test_unreachable_hosts_are_reported(snapshot: Path, tmp_path: Path) -> None:
     file = make_fleet(tmp_path / "fleet", ("a",), snapshot)
-    ended = subprocess.run(argv("check", file, "--quiet"), capture_output=True, text=True, check=False)
-    assert ended.returncode == 4, ended
-    assert "a        failed" in ended.stdout
+    result = subprocess.run(argv("check", file, "--quiet"), capture_output=True, text=True, check=False)
+    assert result.returncode == 4, result
+    assert "a        failed" in result.stdout

@@ -1,5 +1,4 @@
-"""Commands start fast: each loads only the modules that it needs. This counts modules, because time depends on the
-machine."""
+"""Each command imports only what it needs. The tests count modules, because startup time depends on the machine."""
 
 from __future__ import annotations
 
@@ -32,11 +31,11 @@ masters: {{hosts: {{m1: {{address: 127.0.0.1, port: {port}}}}}}}
 
 
 def modules_of(*arguments: str, **environment: str) -> set[str]:
-    """The modules that a command has loaded when it ends."""
+    """Return the modules that a command has loaded when it exits."""
     argv = [sys.executable, "-c", _RUN.format(arguments=arguments)]
-    ended = subprocess.run(argv, capture_output=True, text=True, env=os.environ | environment)
-    modules = ended.stdout.rpartition("\nmodules ")[2].split()
-    assert "orchestrator.cli.main" in modules, ended.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, env=os.environ | environment)
+    modules = result.stdout.rpartition("\nmodules ")[2].split()
+    assert "orchestrator.cli.main" in modules, result.stderr
     return set(modules)
 
 
@@ -54,7 +53,7 @@ def test_completion_loads_nothing_heavy(line: str, needed: set[str]) -> None:
 
 
 def test_check_loads_neither_plans_nor_templates(tmp_path: Path) -> None:
-    """A third of the modules of a restore. Most of the rest is the SSH library."""
+    """Plans and templates are a third of a restore's modules. Most of the rest is the SSH library."""
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(_INVENTORY.format(port=free_ports(1)[0]))
     modules = modules_of("check", "-i", str(inventory))
@@ -70,10 +69,10 @@ def test_check_loads_neither_plans_nor_templates(tmp_path: Path) -> None:
     assert sum(name.startswith("orchestrator.") for name in modules) <= 170
 
 
-def test_fleet_verifies_backups_in_a_folder_without_ssh(tmp_path: Path) -> None:
-    """60 small backups take little longer than the start of a program that loads everything."""
+def test_fleet_verifies_local_backups_without_loading_ssh(tmp_path: Path) -> None:
+    """Loading everything would take almost as long as verifying 60 small backups."""
     (tmp_path / "cluster.yml").write_text(_INVENTORY.format(port=1))
     (tmp_path / "fleet.yml").write_text("{format: 1, clusters: [{inventories: [cluster.yml], backups: backups}]}")
     modules = modules_of("fleet", "verify", str(tmp_path / "fleet.yml"))
-    assert "orchestrator.app.rehearsal.local" in modules  # the processes are copies: everything is loaded before
+    assert "orchestrator.app.rehearsal.local" in modules  # workers are forked, so the parent imports their modules
     assert not modules & {"asyncssh", "distributed", "jinja2", "orchestrator.core.model.plan"}

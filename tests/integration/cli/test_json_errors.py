@@ -18,12 +18,12 @@ from orchestrator.errors import RefusedError
 from tests.support.snapshots import BINARIES
 from tests.unit.cli.typed import commands, needed, takes
 
-Type = Callable[..., tuple[int, str, str]]
+RunCli = Callable[..., tuple[int, str, str]]
 
 
 @pytest.fixture
-def typed(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Type:
-    """Types a command; its exit code, standard output and standard error."""
+def run_cli(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> RunCli:
+    """A function that runs a command and returns its exit code, stdout and stderr."""
 
     def run(*words: str) -> tuple[int, str, str]:
         monkeypatch.setattr(sys, "argv", ["orchestrator", *words])
@@ -37,11 +37,11 @@ def typed(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
     return run
 
 
-@pytest.mark.parametrize("path", [path for path, it in commands() if takes(it, "--json")], ids=" ".join)
-def test_every_command_prints_its_failure(path: list[str], typed: Type, tmp_path: Path) -> None:
+@pytest.mark.parametrize("path", [path for path, command in commands() if takes(command, "--json")], ids=" ".join)
+def test_every_command_prints_its_failure(path: list[str], run_cli: RunCli, tmp_path: Path) -> None:
     missing = str(tmp_path / "missing.yml")
     tool = ["--etcd", str(BINARIES)] if path == ["rehearse"] else []
-    code, out, err = typed(*path, *needed(path, missing), *tool, "--json")
+    code, out, err = run_cli(*path, *needed(path, missing), *tool, "--json")
     document: dict[str, Any] = json.loads(out)
     other = {"no inventory": "orchestrator init --help", "no fleet file": "orchestrator fleet --help"}
     assert document == {
@@ -49,7 +49,7 @@ def test_every_command_prints_its_failure(path: list[str], typed: Type, tmp_path
         "kind": "error",
         "error": document["error"],
         "details": "",
-        "next": next((it for words, it in other.items() if words in document["error"]), f"ls -l {missing}"),
+        "next": next((command for words, command in other.items() if words in document["error"]), f"ls -l {missing}"),
         "exit_code": 64,
         "down": {},
         "log": document["log"],
@@ -59,18 +59,20 @@ def test_every_command_prints_its_failure(path: list[str], typed: Type, tmp_path
 
 
 @pytest.mark.parametrize("words", [["plan", "--json"], ["plan", "--json", "--no-such-option"]], ids=" ".join)
-def test_a_wrong_option_too(words: list[str], typed: Type) -> None:
-    code, out, err = typed(*words)
+def test_usage_error_is_printed_as_json(words: list[str], run_cli: RunCli) -> None:
+    code, out, err = run_cli(*words)
     document = json.loads(out)
     assert (code, document["exit_code"], document["next"]) == (64, 64, "orchestrator plan --help")
     assert err.endswith("next: orchestrator plan --help\n")
 
 
-def test_without_the_option_nothing_is_on_standard_output(typed: Type) -> None:
-    assert typed("check", "-i", "/missing.yml")[1] == ""
+def test_stdout_is_empty_without_json_option(run_cli: RunCli) -> None:
+    assert run_cli("check", "-i", "/missing.yml")[1] == ""
 
 
-def test_there_is_one_document(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_failure_after_result_prints_no_second_document(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     async def work() -> None:
         print_json(check_json(()))
         raise RefusedError("blocked")

@@ -1,4 +1,4 @@
-"""`snapshot get`, `ls`, `diff` and `recover` as a user types them: nothing is lost without a word."""
+"""`snapshot get`, `ls`, `diff` and `recover` as subprocesses: nothing is dropped without a warning."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ import yaml
 
 from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
-from tests.integration.cli.command import Ended, document, orchestrator
+from tests.integration.cli.command import CommandResult, document, orchestrator
 from tests.support import snapshots
 from tests.support.age_keys import make_age_key
 from tests.support.kubernetes_objects import newer_bytes, object_bytes
@@ -33,7 +33,7 @@ main()
 
 
 class EmptyCluster:
-    """Stands for ``Kubectl``: has no object, and takes each."""
+    """A fake ``Kubectl`` that has no objects and accepts every new one."""
 
     cluster = "empty"
 
@@ -47,10 +47,10 @@ class EmptyCluster:
         pass
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        return tuple(ApiResponse(404 if it.method == "GET" else 201) for it in requests)
+        return tuple(ApiResponse(404 if request.method == "GET" else 201) for request in requests)
 
 
-def recover(path: Path, *words: str) -> Ended:
+def recover(path: Path, *words: str) -> CommandResult:
     argv = [
         sys.executable,
         "-c",
@@ -61,70 +61,70 @@ def recover(path: Path, *words: str) -> Ended:
         "-nshop",
         "-q",
     ]
-    done = subprocess.run([*argv, *words], capture_output=True, text=True, check=False, timeout=60)
-    return Ended(done.returncode, done.stdout, done.stderr)
+    process = subprocess.run([*argv, *words], capture_output=True, text=True, check=False, timeout=60)
+    return CommandResult(process.returncode, process.stdout, process.stderr)
 
 
 @pytest.fixture(scope="module")
 def path(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A namespace with fields of a newer Kubernetes. `later.db` beside it has other values."""
-    folder = tmp_path_factory.mktemp("shop")
+    """A snapshot with fields of a newer Kubernetes. `later.db` in the same directory has different values."""
+    directory = tmp_path_factory.mktemp("shop")
     (member,) = snapshots.members("etcd0")
-    with snapshots.running(member, folder / "data"):
+    with snapshots.running(member, directory / "data"):
         snapshots.put(member, "/registry/namespaces/shop", object_bytes("v1", "Namespace", "", "shop", ""))
         snapshots.put(member, "/registry/secrets/shop/hidden", b"k8s:enc:aescbc:v1:key1:x")
         for name, text in (("backup.db", "old"), ("later.db", "new")):
             snapshots.put(member, "/registry/configmaps/shop/flags", newer_bytes("ConfigMap", "shop", "flags", text))
             snapshots.put(member, "/registry/secrets/shop/login", newer_bytes("Secret", "shop", "login", text))
             snapshots.put(member, "/calico/x", json.dumps({"a": text}).encode())
-            snapshots.save(member, folder / name)
-    return folder / "backup.db"
+            snapshots.save(member, directory / name)
+    return directory / "backup.db"
 
 
 def test_namespace_comes_before_its_objects(path: Path) -> None:
-    ended = orchestrator("get", path, "-n", "shop", "--for-apply", "--quiet")
-    assert [it["kind"] for it in yaml.safe_load_all(ended.out)] == ["Namespace", "ConfigMap"]
-    assert "warning: 2 Secrets left out" in ended.err
+    result = orchestrator("get", path, "-n", "shop", "--for-apply", "--quiet")
+    assert [item["kind"] for item in yaml.safe_load_all(result.out)] == ["Namespace", "ConfigMap"]
+    assert "warning: 2 Secrets left out" in result.err
 
 
 def test_unknown_fields_are_kept_as_comments(path: Path) -> None:
-    ended = orchestrator("get", path, "cm/flags", "--quiet")
-    assert ended.out.startswith('# unknown field 77: ["b2xk"]\napiVersion: v1\n')
-    assert ended.err.startswith("warning: configmaps shop/flags: unknown fields")
+    result = orchestrator("get", path, "cm/flags", "--quiet")
+    assert result.out.startswith('# unknown field 77: ["b2xk"]\napiVersion: v1\n')
+    assert result.err.startswith("warning: configmaps shop/flags: unknown fields")
     assert "b2xk" not in orchestrator("get", path, "secret/login").out
 
 
 def test_encrypted_objects_are_listed_as_such(path: Path) -> None:
-    assert [it["is_encrypted"] for it in document("ls", path, "secrets")["objects"]] == [True, False]
+    assert [item["is_encrypted"] for item in document("ls", path, "secrets")["objects"]] == [True, False]
     assert orchestrator("ls", path, "secrets").out.splitlines()[1].endswith("aescbc key1")
 
 
-def test_difference_has_unknown_fields_and_keys_of_other_programs(path: Path) -> None:
-    ended = orchestrator("diff", path, path.with_name("later.db"), "--values", "-i", "not-needed.yml")
-    assert '~ other keys /calico/x\n    a: "old" -> "new"\n' in ended.out, ended
-    assert '~ configmaps shop/flags\n    (unknown).77[0]: "b2xk" -> "bmV3"\n' in ended.out
-    assert ended.out.count("b2xk") == 1, "a Secret's value is shown"
+def test_diff_shows_unknown_fields_and_foreign_keys(path: Path) -> None:
+    result = orchestrator("diff", path, path.with_name("later.db"), "--values", "-i", "not-needed.yml")
+    assert '~ other keys /calico/x\n    a: "old" -> "new"\n' in result.out, result
+    assert '~ configmaps shop/flags\n    (unknown).77[0]: "b2xk" -> "bmV3"\n' in result.out
+    assert result.out.count("b2xk") == 1, "a Secret's value is shown"
 
 
-def test_recovery_tells_the_fields_that_it_leaves_out(path: Path) -> None:
-    ended = recover(path, "cm/flags", "--confirm=empty")
-    for told in (ended.err, ended.out):  # the plan, and the result
-        assert "configmaps shop/flags: 77\n" in told, ended
-    found = json.loads(recover(path, "cm/flags", "--dry-run", "--json").out)["objects"]
-    assert [it["unknown_fields"] for it in found] == [[], ["77"]]
+def test_recovery_reports_omitted_fields(path: Path) -> None:
+    result = recover(path, "cm/flags", "--confirm=empty")
+    for output in (result.err, result.out):  # the plan, and the result
+        assert "configmaps shop/flags: 77\n" in output, result
+    objects = json.loads(recover(path, "cm/flags", "--dry-run", "--json").out)["objects"]
+    assert [item["unknown_fields"] for item in objects] == [[], ["77"]]
 
 
 def test_manifests_without_an_unreadable_object_are_an_error(path: Path) -> None:
-    ended = recover(path, "secret/hidden", "-o", "yaml", "--show-secrets")
-    assert (ended.code, "error: 1 object not recovered: secrets shop/hidden" in ended.err) == (3, True), ended
+    result = recover(path, "secret/hidden", "-o", "yaml", "--show-secrets")
+    assert (result.code, "error: 1 object not recovered: secrets shop/hidden" in result.err) == (3, True), result
 
 
 def test_nothing_is_recovered_from_a_file_that_is_not_proven_intact(path: Path, tmp_path: Path) -> None:
     altered, unhashed = tmp_path / "altered.db", tmp_path / "unhashed.db"
     altered.write_bytes(path.read_bytes().replace(b"\x03old", b"\x03odd"))
     unhashed.write_bytes(path.read_bytes()[:-32])
-    ended = recover(altered, "cm/flags", "--confirm=empty", "--override=unhashed")
-    assert (ended.code, "was altered" in ended.err, "`snapshot get`" in ended.err) == (3, True, True), ended
+    result = recover(altered, "cm/flags", "--confirm=empty", "--override=unhashed")
+    assert (result.code, "was altered" in result.err, "`snapshot get`" in result.err) == (3, True, True), result
     assert orchestrator("get", altered, "cm/flags").code == 0
     assert recover(unhashed, "cm/flags", "--dry-run").code == 3
     assert recover(unhashed, "cm/flags", "--dry-run", "--override=unhashed").code == 0
@@ -151,21 +151,21 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
 
 def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
     intact = snapshots.make_snapshot(tmp_path, keys=300, value_bytes=200)
-    whole = bytearray(intact.read_bytes())
-    while (offset := whole.find(snapshots.key_of(150).encode())) >= 0:  # freed pages have copies
+    content = bytearray(intact.read_bytes())
+    while (offset := content.find(snapshots.key_of(150).encode())) >= 0:  # freed pages have copies
         page = offset // 4096 * 4096
-        whole[page : page + 4096] = bytes(4096)
+        content[page : page + 4096] = bytes(4096)
     database = tmp_path / "data/member/snap/db"
     database.parent.mkdir(parents=True)
-    database.write_bytes(whole)
-    ended = orchestrator("ls", tmp_path / "data", "configmaps")
-    assert (ended.code, "damaged page" in ended.err) == (0, True), ended
+    database.write_bytes(content)
+    result = orchestrator("ls", tmp_path / "data", "configmaps")
+    assert (result.code, "damaged page" in result.err) == (0, True), result
     everything = len(orchestrator("ls", intact, "configmaps").out.splitlines())
-    assert everything * 250 / 300 < len(ended.out.splitlines()) < everything
+    assert everything * 250 / 300 < len(result.out.splitlines()) < everything
 
 
 def test_error_names_the_compressed_file_and_not_its_copy(path, tmp_path):
-    packed = tmp_path / "cut.db.gz"
-    packed.write_bytes(gzip.compress(path.read_bytes()[:-5000]))
-    ended = orchestrator("ls", packed)
-    assert (ended.code, f"snapshot {packed}: " in ended.err, "spool" in ended.err) == (3, True, False), ended
+    compressed = tmp_path / "cut.db.gz"
+    compressed.write_bytes(gzip.compress(path.read_bytes()[:-5000]))
+    result = orchestrator("ls", compressed)
+    assert (result.code, f"snapshot {compressed}: " in result.err, "spool" in result.err) == (3, True, False), result

@@ -1,4 +1,4 @@
-"""`snapshot verify` and `snapshot inspect` as a user types them: exit codes, what is printed, and the JSON."""
+"""The `snapshot` commands as subprocesses: exit codes, text output and JSON."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support import snapshots
 from tests.support.age_keys import make_age_key
 from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes
 
-MOMENT = "2026-11-20T03:10:07+00:00"
+RENEWED_AT = "2026-11-20T03:10:07+00:00"
 
 
 @pytest.fixture(scope="module")
@@ -23,10 +23,10 @@ def path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A store with two Nodes, a lease, and a few objects."""
     from datetime import datetime
 
-    folder = tmp_path_factory.mktemp("kubernetes")
-    at = datetime.fromisoformat(MOMENT)
+    directory = tmp_path_factory.mktemp("kubernetes")
+    at = datetime.fromisoformat(RENEWED_AT)
     (member,) = snapshots.members("etcd0")
-    with snapshots.running(member, folder / "data"):
+    with snapshots.running(member, directory / "data"):
         for name in ("node-a", "node-b"):
             snapshots.put(member, f"/registry/minions/{name}", node_bytes(name, True, at))
         snapshots.put(member, "/registry/leases/kube-node-lease/node-a", lease_bytes("node-a", "node-a", at))
@@ -36,77 +36,77 @@ def path(tmp_path_factory: pytest.TempPathFactory) -> Path:
         snapshots.put(member, "/registry/secrets/default/hidden", b"k8s:enc:aescbc:v1:key1:x")
         for number in range(3):
             snapshots.put(member, f"/registry/configmaps/default/map-{number}", b"k8s\0")
-        return snapshots.save(member, folder / "backup.db")
+        return snapshots.save(member, directory / "backup.db")
 
 
-def test_a_whole_file(path: Path) -> None:
-    ended = orchestrator("verify", path)
-    assert ended.code == 0
-    assert ended.out.splitlines()[0].split() == ["result", "intact"]
-    found = document("verify", path)
-    assert (found["is_whole"], found["trailer"], found["damages"]) == (True, "fits", [])
+def test_intact_file_is_verified(path: Path) -> None:
+    result = orchestrator("verify", path)
+    assert result.code == 0
+    assert result.out.splitlines()[0].split() == ["result", "intact"]
+    report = document("verify", path)
+    assert (report["is_whole"], report["trailer"], report["damages"]) == (True, "fits", [])
 
 
-def test_a_damaged_file_says_what_is_next(path: Path, tmp_path: Path) -> None:
+def test_damaged_file_is_refused_with_advice(path: Path, tmp_path: Path) -> None:
     damaged = tmp_path / "damaged.db"
     data = bytearray(path.read_bytes())
     data[-40] ^= 1
     damaged.write_bytes(data)
-    ended = orchestrator("verify", damaged)
-    assert ended.code == 3
-    assert "NOT intact: do not restore it" in ended.out
-    assert ended.err.splitlines()[-1].startswith(f"error: {damaged} is damaged or incomplete: take another backup")
+    result = orchestrator("verify", damaged)
+    assert result.code == 3
+    assert "NOT intact: do not restore it" in result.out
+    assert result.err.splitlines()[-1].startswith(f"error: {damaged} is damaged or incomplete: take another backup")
     refused = orchestrator("inspect", damaged)
     assert refused.code == 3
     assert "was altered" in refused.err
 
 
-def test_a_file_that_is_not_there(tmp_path: Path) -> None:
+def test_missing_file_is_usage_error(tmp_path: Path) -> None:
     for command in ("verify", "inspect"):
-        ended = orchestrator(command, tmp_path / "absent.db")
-        assert ended.code == 64
-        assert f"next: ls -l {tmp_path}/absent.db" in ended.err
+        result = orchestrator(command, tmp_path / "absent.db")
+        assert result.code == 64
+        assert f"next: ls -l {tmp_path}/absent.db" in result.err
 
 
-def test_inspect_tells_what_etcd_and_kubernetes_have_in_it(path: Path) -> None:
-    ended = orchestrator("inspect", path)
-    assert ended.code == 0
+def test_inspect_prints_etcd_and_kubernetes_details(path: Path) -> None:
+    result = orchestrator("inspect", path)
+    assert result.code == 0
     status = snapshots.status(path)
-    assert f"{status['hash']:x}, as `etcdutl snapshot status` prints it" in ended.out
-    assert "2: node-a, node-b" in ended.out
-    assert "2026-11-20 03:10:07 UTC" in ended.out
-    assert any(line.split() == ["3", "configmaps", "default", "3"] for line in ended.out.splitlines())
+    assert f"{status['hash']:x}, as `etcdutl snapshot status` prints it" in result.out
+    assert "2: node-a, node-b" in result.out
+    assert "2026-11-20 03:10:07 UTC" in result.out
+    assert any(line.split() == ["3", "configmaps", "default", "3"] for line in result.out.splitlines())
 
 
 def test_inspect_as_json(path: Path) -> None:
     urls = "etcd0=http://10.0.0.1:2380,etcd1=http://10.0.0.2:2380"
-    found = document("inspect", path, "--initial-cluster", urls, "--token", "fresh", "--bump-revision", "1000")
+    report = document("inspect", path, "--initial-cluster", urls, "--token", "fresh", "--bump-revision", "1000")
     status = snapshots.status(path)
-    assert (found["format"], found["kind"]) == (1, "snapshot")
-    assert found["details"]["status_hash"] == status["hash"]
-    assert found["snapshot"]["total_entries"] == status["totalKey"]
-    assert found["contents"]["newest_renewal_utc"] == MOMENT
-    assert sorted(found["ids"]["members"]) == ["etcd0", "etcd1"]
-    assert found["bump"]["revision"] == found["snapshot"]["last_entry_revision"] + 1000
+    assert (report["format"], report["kind"]) == (1, "snapshot")
+    assert report["details"]["status_hash"] == status["hash"]
+    assert report["snapshot"]["total_entries"] == status["totalKey"]
+    assert report["contents"]["newest_renewal_utc"] == RENEWED_AT
+    assert sorted(report["ids"]["members"]) == ["etcd0", "etcd1"]
+    assert report["bump"]["revision"] == report["snapshot"]["last_entry_revision"] + 1000
 
 
-def test_a_wrong_initial_cluster(path: Path) -> None:
-    ended = orchestrator("inspect", path, "--initial-cluster", "etcd0")
-    assert ended.code == 64
-    assert "is not NAME=URL" in ended.err
+def test_malformed_initial_cluster_is_usage_error(path: Path) -> None:
+    result = orchestrator("inspect", path, "--initial-cluster", "etcd0")
+    assert result.code == 64
+    assert "is not NAME=URL" in result.err
 
 
-def test_without_the_extra_an_object_store_is_refused_with_the_way_to_get_it() -> None:
+def test_missing_obstore_extra_prints_install_command() -> None:
     text = "import sys; sys.modules['obstore'] = None; from orchestrator.cli.main import main; main()"
     argv = [sys.executable, "-c", text, "snapshot", "verify", "s3://bucket/x.db"]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert ended.returncode == 64
-    assert "not installed: obstore" in ended.stderr
-    assert ended.stderr.splitlines()[-1] == "next: pipx inject etcd-orchestrator obstore"
-    assert "pip install obstore" in ended.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert result.returncode == 64
+    assert "not installed: obstore" in result.stderr
+    assert result.stderr.splitlines()[-1] == "next: pipx inject etcd-orchestrator obstore"
+    assert "pip install obstore" in result.stderr
 
 
-def test_an_encrypted_file_needs_its_key(path: Path, tmp_path: Path) -> None:
+def test_encrypted_file_needs_identity(path: Path, tmp_path: Path) -> None:
     key, recipient = make_age_key(tmp_path / "key.txt")
     file = tmp_path / "backup.db.age"
     file.write_bytes(path.read_bytes())
@@ -117,40 +117,40 @@ def test_an_encrypted_file_needs_its_key(path: Path, tmp_path: Path) -> None:
     assert document("verify", file, "--identity", key)["is_whole"]
 
 
-def test_a_file_on_a_master_needs_the_inventory() -> None:
+def test_file_on_master_needs_inventory() -> None:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", "verify", "master-1:/backup.db"]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert ended.returncode == 64
-    assert "name one with -i" in ended.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert result.returncode == 64
+    assert "name one with -i" in result.stderr
 
 
 def test_objects_are_listed_and_printed(path: Path) -> None:
     assert document("ls", path)["resources"][0] == {"resource": "configmaps", "namespace": "default", "objects": 3}
     nodes = document("ls", path, "no")["objects"]
-    assert [(it["resource"], it["name"]) for it in nodes] == [("nodes", "node-a"), ("nodes", "node-b")]
-    ended = orchestrator("get", path, "node/node-a", "-o", "json")
-    assert ended.code == 0, ended
-    assert json.loads(ended.out)["metadata"] == {"name": "node-a", "resourceVersion": str(nodes[0]["revision"])}
+    assert [(node["resource"], node["name"]) for node in nodes] == [("nodes", "node-a"), ("nodes", "node-b")]
+    result = orchestrator("get", path, "node/node-a", "-o", "json")
+    assert result.code == 0, result
+    assert json.loads(result.out)["metadata"] == {"name": "node-a", "resourceVersion": str(nodes[0]["revision"])}
     assert orchestrator("get", path, "node/node-a").out.startswith("apiVersion: v1\nkind: Node\nmetadata:\n")
 
 
-def test_secrets_need_a_word(path: Path) -> None:
-    ended = orchestrator("get", path, "secret/password", "-n", "default", "-o", "raw")
-    assert (ended.code, ended.out, ended.err) == (64, "", "error: this is a Secret: add --show-secrets\n")
+def test_secrets_need_show_secrets_option(path: Path) -> None:
+    result = orchestrator("get", path, "secret/password", "-n", "default", "-o", "raw")
+    assert (result.code, result.out, result.err) == (64, "", "error: this is a Secret: add --show-secrets\n")
 
 
-def test_an_object_that_cannot_be_read_hides_no_other(path: Path) -> None:
-    ended = orchestrator("get", path, "secrets", "--show-secrets", "--quiet")
-    assert (ended.code, ended.out.splitlines()[-2:]) == (3, ["  namespace: default", ended.out.splitlines()[-1]])
-    assert "error: cannot read 1 object: secrets default/hidden: the object is encrypted at rest" in ended.err
+def test_unreadable_object_does_not_hide_others(path: Path) -> None:
+    result = orchestrator("get", path, "secrets", "--show-secrets", "--quiet")
+    assert (result.code, result.out.splitlines()[-2:]) == (3, ["  namespace: default", result.out.splitlines()[-1]])
+    assert "error: cannot read 1 object: secrets default/hidden: the object is encrypted at rest" in result.err
 
 
-def test_an_object_that_is_not_there(path: Path) -> None:
-    ended = orchestrator("get", path, "node/node-c")
-    assert (ended.code, ended.out, ended.err) == (64, "", "error: the snapshot has no nodes/node-c\n")
+def test_missing_object_is_usage_error(path: Path) -> None:
+    result = orchestrator("get", path, "node/node-c")
+    assert (result.code, result.out, result.err) == (64, "", "error: the snapshot has no nodes/node-c\n")
 
 
-def test_difference_of_two_files(path: Path, tmp_path: Path) -> None:
+def test_diff_lists_changed_objects(path: Path, tmp_path: Path) -> None:
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.put(member, "/registry/configmaps/default/map-0", b"k8s\0")

@@ -230,7 +230,7 @@ async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
     await transfers.close()
     assert outcome.result is ActionResult.DONE
     assert sha256(site.path("two")) == sha256(path)
-    assert site.notes == ["one cannot send it to two: nothing intact has arrived"]
+    assert site.notes == ["one cannot send the file to two: no intact data arrived"]
 
 
 FAULTY_SENDERS = {
@@ -253,7 +253,7 @@ async def test_faulty_sender_is_reported_and_bypassed(
     outcomes = await site.bring(site.transfers(relay=relay), FileSource(path), NAMES[:2])
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert sha256(site.path("two")) == sha256(path)
-    assert len([note for note in site.notes if note.startswith("one cannot send it to two: ")]) == 1, site.notes
+    assert len([note for note in site.notes if note.startswith("one cannot send the file to two: ")]) == 1, site.notes
 
 
 async def test_faulty_sender_is_reported_even_if_replaced_immediately(site: RelaySite) -> None:
@@ -262,7 +262,7 @@ async def test_faulty_sender_is_reported_even_if_replaced_immediately(site: Rela
     site.hostile["two"] = f"{FAULTY_SENDERS['other bytes']}\n{ends_last}"
     await site.bring(site.transfers(relay=Relay(packing=TransferCompression.NONE, links=site.links)), FileSource(path))
     assert all_hosts_have(site, path)
-    assert site.notes == ["two cannot send it to three: nothing intact has arrived"]
+    assert site.notes == ["two cannot send the file to three: no intact data arrived"]
 
 
 @pytest.mark.parametrize("flood", ["yes >&2", "cat /dev/zero"])
@@ -372,7 +372,7 @@ async def test_hanging_sender_is_replaced(site: RelaySite, monkeypatch: pytest.M
     listening.close()
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
-    assert any(note == "one cannot send it to two: no data for 6 s" for note in site.notes), site.notes
+    assert any(note == "one cannot send the file to two: no data for 6 s" for note in site.notes), site.notes
 
 
 async def test_interrupted_transfer_resends_little(site: RelaySite) -> None:

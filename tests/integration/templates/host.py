@@ -1,4 +1,4 @@
-"""A host that is a folder: a real shell runs the scripts there, in the same way as `act.sh` and a look run them."""
+"""A host simulated in a directory. A real shell runs scripts there as it would run actions and queries."""
 
 from __future__ import annotations
 
@@ -23,20 +23,20 @@ SHELLS = {
     for name, words in {"dash": (), "bash": ("--posix",), "busybox": ("sh",)}.items()
     if (path := shutil.which(name))
 }
-"""The shells that operators' systems use as `sh`, if this machine has them."""
+"""The shells that Linux systems use as `sh`, as far as they are installed."""
 
 WITHOUT_APPLETS = pytest.mark.parametrize("host", sorted(SHELLS.keys() - {"busybox"}), indirect=True)
-"""All shells but busybox, which prefers its own programs to those on PATH: for tests that are not about these."""
+"""Skip busybox, which prefers its applets to PATH. For tests that stub a binary for which busybox has an applet."""
 
 RUN = "20261122t031007z-5f1c"
 OTHER_RUN = "20261121t020202z-0000"
 
-Ended = subprocess.CompletedProcess[str]
+ScriptResult = subprocess.CompletedProcess[str]
 
 
 @dataclass(frozen=True)
 class FakeHost:
-    """Folders of one host below ``root``, its shell, and the programs that come before the real ones on PATH."""
+    """A host's directories below ``root``, its shell, and the stubs that shadow real binaries on PATH."""
 
     root: Path
     shell: tuple[str, ...]
@@ -50,7 +50,7 @@ class FakeHost:
 
     @property
     def folder(self) -> Path:
-        """The run's folder."""
+        """The run's directory."""
         return self.state / self.run
 
     @property
@@ -62,43 +62,43 @@ class FakeHost:
         return self.root / "programs"
 
     def prepare(self) -> FakeHost:
-        for folder in (self.folder, self.programs):
-            folder.mkdir(parents=True, exist_ok=True)
+        for directory in (self.folder, self.programs):
+            directory.mkdir(parents=True, exist_ok=True)
         return self
 
-    def act(self, file: str, /, **values: object) -> Ended:
-        """Run a script as an act of this run and attempt."""
+    def act(self, file: str, /, **values: object) -> ScriptResult:
+        """Run a script as an action of this run and attempt."""
         text = action_script(self._command(file, values))
         (self.folder / "run").write_text(text)
-        return self._ended((*self.shell, str(self.folder / "run")), "")
+        return self._run_shell((*self.shell, str(self.folder / "run")), "")
 
-    def look(self, file: str, /, **values: object) -> Ended:
-        """Run a script as a look: its text is on standard input."""
+    def look(self, file: str, /, **values: object) -> ScriptResult:
+        """Run a script as a query, which passes the script on stdin."""
         words, stdin = query_argv_and_stdin(self._command(file, values))
-        return self._ended((*self.shell, *words[words.index("sh") + 1 :]), stdin.decode())
+        return self._run_shell((*self.shell, *words[words.index("sh") + 1 :]), stdin.decode())
 
     def look_bytes(self, file: str, /, **values: object) -> bytes:
-        """Run a look and return its output as bytes, if it is not text."""
+        """Run a query and return its binary output."""
         words, stdin = query_argv_and_stdin(self._command(file, values))
         argv = (*self.shell, *words[words.index("sh") + 1 :])
         return subprocess.run(
-            argv, input=stdin, capture_output=True, timeout=60, cwd="/", env=self._variables, check=True
+            argv, input=stdin, capture_output=True, timeout=60, cwd="/", env=self._full_environment, check=True
         ).stdout
 
     def facts(self, file: str, /, **values: object) -> dict[str, str]:
-        ended = self.look(file, **values)
-        assert ended.returncode == 0, ended.stderr
-        return parse_facts(ended.stdout)
+        result = self.look(file, **values)
+        assert result.returncode == 0, result.stderr
+        return parse_facts(result.stdout)
 
     def program(self, name: str, text: str) -> None:
-        """Write a program with that name that runs instead of the host's own; `calls` records every call."""
+        """Install a stub that shadows the binary ``name`` and records its invocations in `calls`."""
         path = self.programs / name
         path.write_text(f'#!/bin/sh\necho "{name} $*" >>"{self.root}/calls"\n{text}\n')
         path.chmod(0o755)
 
     @property
     def calls(self) -> list[str]:
-        """The calls of those programs, in order."""
+        """The invocations of all stubs, in order."""
         path = self.root / "calls"
         return path.read_text().splitlines() if path.exists() else []
 
@@ -106,27 +106,34 @@ class FakeHost:
         (self.state / "hold").write_text(f"{run or self.run}\n")
 
     def write_member(self) -> None:
-        """Write old data of an etcd: a database, a log, and a snapshot file with a name that is hard for shells."""
+        """Write an etcd member's data: a database, a WAL, and a snap file with shell metacharacters in its name."""
         for name, size in {"snap/db": 8192, "wal/0.wal": 64_000, "snap/a b$(c)'.snap": 10}.items():
             path = self.member / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(os.urandom(size))
 
     def steps(self, step: str) -> Path:
-        """Return the folder of a step of this run."""
+        """Return the directory of a step of this run."""
         return self.folder / "steps" / step
 
     def _command(self, file: str, values: dict[str, object]) -> Command:
         texts = {name: _text(value) for name, value in values.items()}
         return Script(file=file, values=texts).command(scripts()[file])
 
-    def _ended(self, argv: tuple[str, ...], stdin: str) -> Ended:
+    def _run_shell(self, argv: tuple[str, ...], stdin: str) -> ScriptResult:
         return subprocess.run(
-            argv, input=stdin, capture_output=True, text=True, timeout=60, cwd="/", env=self._variables, check=False
+            argv,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            cwd="/",
+            env=self._full_environment,
+            check=False,
         )
 
     @property
-    def _variables(self) -> dict[str, str]:
+    def _full_environment(self) -> dict[str, str]:
         return {
             "PATH": f"{self.programs}:{os.environ['PATH']}",
             "LC_ALL": "C",
@@ -142,12 +149,12 @@ ABSENT = ("/absent", "/absent", "/absent")
 
 
 def peer_values(url: str, tls: Sequence[object] = NO_TLS) -> dict[str, object]:
-    """Return the values for a question to the member at ``url``; ``tls`` is its CA, certificate and key."""
+    """Return the script values for querying the peer port at ``url``; ``tls`` is the CA, certificate and key."""
     return {"peer_url": url, "peer_address": "127.0.0.1", **dict(zip(PEER, tls, strict=True))}
 
 
 def client_values(url: str, tls: Sequence[object] = NO_TLS, peer: Sequence[object] = NO_TLS) -> dict[str, object]:
-    """Return the same for its client port; ``peer`` is the peers' CA, certificate and key."""
+    """Return the script values for querying the client port; ``peer`` is the peer CA, certificate and key."""
     files = dict(zip(CLIENT, tls, strict=True)) | dict(zip(PEER[1:], peer[1:], strict=True))
     return {"client_url": url, "client_address": "127.0.0.1", **files}
 
@@ -157,7 +164,7 @@ CLIENT = ("client_ca", "client_cert", "client_key")
 
 
 def volume_values(data: Path, member: Path, peer_url: str, client_url: str) -> dict[str, object]:
-    """Return the values of the look at a volume, without certificates."""
+    """Return the script values of the volume query, without certificates."""
     urls = peer_values(peer_url, ABSENT) | client_values(client_url, ABSENT, ABSENT)
     return urls | {"data": data, "member": member, "prefix": "/registry"}
 

@@ -1,15 +1,15 @@
-"""Manifests on a host, and the scripts that move them."""
+"""Helpers that create static pod manifests and move them with the host scripts."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from tests.integration.templates.host import RUN, Ended, FakeHost
+from tests.integration.templates.host import RUN, FakeHost, ScriptResult
 
 FILES = ("kube-apiserver.yaml", "etcd.yaml")
 
 
-def folders(host: FakeHost) -> tuple[Path, Path]:
+def create_manifests(host: FakeHost) -> tuple[Path, Path]:
     manifests = host.root / "manifests"
     manifests.mkdir()
     for file in (*FILES, "kube-vip.yaml"):
@@ -17,7 +17,7 @@ def folders(host: FakeHost) -> tuple[Path, Path]:
     return manifests, host.root / f"manifests.kr-{RUN}"
 
 
-def move(host: FakeHost, verb: str, *files: str) -> Ended:
+def move(host: FakeHost, verb: str, *files: str) -> ScriptResult:
     return host.act(
         {"out": "stop/pods.sh", "back": "start/admit.sh"}[verb],
         manifests=host.root / "manifests",
@@ -26,5 +26,5 @@ def move(host: FakeHost, verb: str, *files: str) -> Ended:
     )
 
 
-def names(folder: Path) -> set[str]:
-    return {path.name for path in folder.iterdir()} if folder.exists() else set()
+def names(directory: Path) -> set[str]:
+    return {path.name for path in directory.iterdir()} if directory.exists() else set()

@@ -1,4 +1,4 @@
-"""A process that holds etcd's database open."""
+"""Simulate an etcd that has its database open."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from pathlib import Path
 
 
 @contextmanager
-def an_etcd_on(member: Path) -> Iterator[None]:
-    """Lock a database as etcd does: bbolt has an exclusive flock(2) on an open file (bbolt 1.3, bolt_unix.go)."""
+def locked_database(member: Path) -> Iterator[None]:
+    """Lock the database as etcd does, with an exclusive flock(2) (bbolt 1.3, bolt_unix.go)."""
     with (member / "snap/db").open("rb+") as database:
         fcntl.flock(database, fcntl.LOCK_EX)
         yield

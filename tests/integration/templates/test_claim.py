@@ -1,4 +1,4 @@
-"""At most one run holds a host, whoever asks at the same moment."""
+"""At most one run claims a host, even when runs race."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ import pytest
 from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.runs.markers import parse_action_records
-from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, Ended, FakeHost
+from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, FakeHost, ScriptResult
 
 pytestmark = pytest.mark.every_shell
 
 ROUNDS = 12
 
 
-def take(host: FakeHost, laptop: str = "ana@laptop") -> Ended:
+def take_claim(host: FakeHost, laptop: str = "ana@laptop") -> ScriptResult:
     (host.folder / "plan.json").write_text("{}")
     return host.act("claim/take.sh", laptop=laptop)
 
@@ -34,26 +34,26 @@ def holder(host: FakeHost) -> str:
     return claim.run
 
 
-def holds(host: FakeHost) -> bool:
+def owns_claim(host: FakeHost) -> bool:
     return host.look("claim/is_ours.sh", state=host.state, run=host.run).returncode == 0
 
 
 def test_free_host_is_claimed(host: FakeHost) -> None:
-    ended = host.look("claim/is_ours.sh", state=host.state, run=RUN)
-    assert (ended.returncode, ended.stdout) == (1, "held by: nobody\n")
-    assert take(host).returncode == 0
+    result = host.look("claim/is_ours.sh", state=host.state, run=RUN)
+    assert (result.returncode, result.stdout) == (1, "held by: nobody\n")
+    assert take_claim(host).returncode == 0
     line = json.loads((host.state / "claim").read_text())
     assert (line["format"], line["run"], line["attempt"], line["laptop"]) == (1, RUN, "1-a1b2", "ana@laptop")
     # sha256 of `{}`
     assert line["plan_sha256"] == "44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"
     assert (host.state / "alive").exists()
-    assert holds(host)
+    assert owns_claim(host)
 
 
-def test_an_attempt_ends_its_own_heartbeat_alone(host: FakeHost) -> None:
-    assert take(host).returncode == 0
+def test_attempt_stops_only_its_own_heartbeat(host: FakeHost) -> None:
+    assert take_claim(host).returncode == 0
     refused = replace(host, run=OTHER_RUN).prepare()
-    assert take(refused, "eve@laptop").returncode == 11
+    assert take_claim(refused, "eve@laptop").returncode == 11
     assert refused.act("claim/end_heartbeat.sh").returncode == 0
     assert (host.state / "alive").exists(), "the holder still runs"
     assert host.act("claim/end_heartbeat.sh").returncode == 0
@@ -63,14 +63,14 @@ def test_an_attempt_ends_its_own_heartbeat_alone(host: FakeHost) -> None:
 @WITHOUT_APPLETS
 def test_claim_that_cannot_be_synced_fails(host: FakeHost) -> None:
     host.program("sync", "exit 1")
-    assert take(host).returncode == 1
+    assert take_claim(host).returncode == 1
     assert not (host.state / "claim").exists()
 
 
 def test_later_attempt_of_same_run_claims_again(host: FakeHost) -> None:
-    take(host)
+    take_claim(host)
     os.utime(host.state / "alive", (0, 0))
-    assert take(replace(host, attempt="2-c3d4"), "bob@desk").returncode == 0
+    assert take_claim(replace(host, attempt="2-c3d4"), "bob@desk").returncode == 0
     assert (host.state / "alive").stat().st_mtime > 0
     line = json.loads((host.state / "claim").read_text())
     assert (line["attempt"], line["laptop"]) == ("2-c3d4", "bob@desk")
@@ -78,12 +78,12 @@ def test_later_attempt_of_same_run_claims_again(host: FakeHost) -> None:
 
 def test_host_claimed_by_another_run_is_refused(host: FakeHost) -> None:
     other = replace(host, run=OTHER_RUN).prepare()
-    take(other, "bob@desk")
-    ended = take(host)
-    assert ended.returncode == 11
-    assert ended.stderr == f"held by: run {OTHER_RUN} of bob@desk\n"
+    take_claim(other, "bob@desk")
+    result = take_claim(host)
+    assert result.returncode == 11
+    assert result.stderr == f"held by: run {OTHER_RUN} of bob@desk\n"
     assert holder(host) == OTHER_RUN
-    assert host.look("claim/is_ours.sh", state=host.state, run=RUN).stdout == ended.stderr
+    assert host.look("claim/is_ours.sh", state=host.state, run=RUN).stdout == result.stderr
 
 
 def test_exactly_one_of_two_racing_claims_wins(host: FakeHost) -> None:
@@ -92,32 +92,34 @@ def test_exactly_one_of_two_racing_claims_wins(host: FakeHost) -> None:
         for _ in range(ROUNDS):
             shutil.rmtree(host.state)
             rivals = [host.prepare(), other.prepare()]
-            codes = dict(zip([RUN, OTHER_RUN], pool.map(lambda it: take(it).returncode, rivals), strict=True))
+            codes = dict(
+                zip([RUN, OTHER_RUN], pool.map(lambda rival: take_claim(rival).returncode, rivals), strict=True)
+            )
             assert sorted(codes.values()) == [0, 11]
             assert codes[holder(host)] == 0
 
 
 def test_claim_is_released(host: FakeHost) -> None:
-    take(host)
+    take_claim(host)
     (host.folder / "reserve").write_bytes(b"0" * 100)
     assert host.act("release/claim.sh").returncode == 0
-    assert not holds(host)
+    assert not owns_claim(host)
     assert sorted(path.name for path in host.state.iterdir()) == [RUN]
     assert (host.folder / "claim.released").exists()
     assert not (host.folder / "reserve").exists()
     assert host.act("release/claim.sh").returncode == 0
-    assert take(replace(host, run=OTHER_RUN).prepare()).returncode == 0
+    assert take_claim(replace(host, run=OTHER_RUN).prepare()).returncode == 0
 
 
 def test_claim_of_another_run_is_not_released(host: FakeHost) -> None:
     other = replace(host, run=OTHER_RUN).prepare()
-    take(other)
+    take_claim(other)
     assert host.act("release/claim.sh").returncode == 0
     assert holder(host) == OTHER_RUN
     assert (host.state / "alive").exists()
 
 
-def test_observed_run_has_claim_attempts_and_acts(host: FakeHost) -> None:
+def test_observed_run_has_claim_attempts_and_actions(host: FakeHost) -> None:
     assert host.facts("observe/run.sh", state=host.root / "absent") == {}
     (host.folder / "attempt").write_text("2-c3d4\n")
     step = host.folder / "steps/keep.copy"
@@ -126,7 +128,7 @@ def test_observed_run_has_claim_attempts_and_acts(host: FakeHost) -> None:
         (step / attempt / "started").write_text("boot 1 2 3\n")
         (step / attempt / "exit").write_text(f"{code}\n")
     assert "run" not in host.facts("observe/run.sh", state=host.state)  # no run holds the host
-    take(host)
+    take_claim(host)
     facts = host.facts("observe/run.sh", state=host.state)
     assert facts["run"].strip() == RUN
     assert facts["attempts"] == f"{RUN} 2-c3d4\n"
@@ -144,7 +146,7 @@ def test_observed_run_has_claim_attempts_and_acts(host: FakeHost) -> None:
 
 @pytest.fixture
 def process() -> Iterator[str]:
-    """A process that still runs, in the format of `started`: boot id, pid, start time."""
+    """A running process in the format of the `started` marker: boot ID, PID, start time."""
     with subprocess.Popen(["sleep", "60"]) as running:
         boot = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
         since = Path(f"/proc/{running.pid}/stat").read_text().rpartition(") ")[2].split()[19]
@@ -152,13 +154,13 @@ def process() -> Iterator[str]:
         running.kill()
 
 
-def test_observed_act_is_running_while_its_process_exists(host: FakeHost, process: str) -> None:
+def test_observed_action_is_running_while_its_process_exists(host: FakeHost, process: str) -> None:
     step = host.folder / "steps/keep.copy"
     for attempt, started in (("1-a1b2", "another-boot 1 2"), ("2-c3d4", process)):
         (step / attempt).mkdir(parents=True)
         (step / attempt / "started").write_text(f"{started} 1763777407\n")
-    acts = parse_action_records(host.facts("observe/run.sh", state=host.state, run=RUN)["acts"])
-    assert acts == (
+    actions = parse_action_records(host.facts("observe/run.sh", state=host.state, run=RUN)["acts"])
+    assert actions == (
         ActionRecord("keep.copy", 1, ActionState.DIED),
         ActionRecord("keep.copy", 2, ActionState.RUNNING),
     )
@@ -166,11 +168,11 @@ def test_observed_act_is_running_while_its_process_exists(host: FakeHost, proces
 
 @WITHOUT_APPLETS
 def test_run_is_marked_as_undone_before_its_attempt_changes(host: FakeHost) -> None:
-    """A laptop that saw the new attempt alone would resume with a higher one."""
-    assert take(host).returncode == 0
+    """Otherwise a laptop could see only the new attempt and resume with a higher one."""
+    assert take_claim(host).returncode == 0
     (host.folder / "attempt").write_text("1-a1b2\n")
-    back = replace(host, run=OTHER_RUN).prepare()
-    (back.folder / "plan.json").write_text("{}")
+    undo = replace(host, run=OTHER_RUN).prepare()
+    (undo.folder / "plan.json").write_text("{}")
     host.program("mv", f'exec {shutil.which("mv")} "$@"')
-    assert back.act("claim/take.sh", laptop="ana@laptop", undone=RUN).returncode == 0
+    assert undo.act("claim/take.sh", laptop="ana@laptop", undone=RUN).returncode == 0
     assert [call.rpartition("/")[2] for call in host.calls[:2]] == ["undone", "attempt"]

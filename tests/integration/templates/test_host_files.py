@@ -1,4 +1,4 @@
-"""The archive that a master writes of its own files, by a real shell and a real tar."""
+"""The archive of a master's files, written by a real shell and tar."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
 @pytest.fixture
 def kubernetes(host: FakeHost) -> Path:
-    """A master's folder, with names that are hard for shells."""
-    folder = host.root / "etc/kubernetes"
-    (folder / "pki").mkdir(parents=True)
-    (folder / "pki/ca.key").write_text("key")
-    (folder / "pki/ca.key").chmod(0o600)
-    (folder / "a b$(c)'\\*").write_text("odd")
-    (folder / "link").symlink_to("pki/ca.key")
-    return folder
+    """A master's configuration directory, with shell metacharacters in a file name."""
+    directory = host.root / "etc/kubernetes"
+    (directory / "pki").mkdir(parents=True)
+    (directory / "pki/ca.key").write_text("key")
+    (directory / "pki/ca.key").chmod(0o600)
+    (directory / "a b$(c)'\\*").write_text("odd")
+    (directory / "link").symlink_to("pki/ca.key")
+    return directory
 
 
 @WITHOUT_APPLETS
-def test_files_come_with_mode_and_content(host: FakeHost, kubernetes: Path) -> None:
+def test_archive_has_modes_and_content(host: FakeHost, kubernetes: Path) -> None:
     single = host.root / "etcd.env"
     single.write_text("A=b")
     files = read_host_archive(host.look_bytes("backup/files.sh", paths=(kubernetes, single, host.root / "missing")))
-    assert {(it.path, it.kind, it.content, it.target) for it in files} == {
+    assert {(file.path, file.kind, file.content, file.target) for file in files} == {
         (str(kubernetes), FileKind.DIRECTORY, b"", ""),
         (f"{kubernetes}/pki", FileKind.DIRECTORY, b"", ""),
         (f"{kubernetes}/pki/ca.key", FileKind.FILE, b"key", ""),
@@ -37,8 +37,8 @@ def test_files_come_with_mode_and_content(host: FakeHost, kubernetes: Path) -> N
         (f"{kubernetes}/link", FileKind.LINK, b"", "pki/ca.key"),
         (str(single), FileKind.FILE, b"A=b", ""),
     }
-    assert {it.mode for it in files if it.path.endswith("ca.key")} == {0o600}
-    assert {it.uid for it in files} == {os.getuid()}
+    assert {file.mode for file in files if file.path.endswith("ca.key")} == {0o600}
+    assert {file.uid for file in files} == {os.getuid()}
 
 
 @WITHOUT_APPLETS
@@ -49,16 +49,16 @@ def test_data_pipes_and_large_files_are_left_out(host: FakeHost, kubernetes: Pat
     os.mkfifo(kubernetes / "pipe")
     (kubernetes / "core").write_bytes(bytes(3 << 20))
     (linked := host.root / "etcd.service").symlink_to("/dev/null")
-    ended = host.look("backup/files.sh", paths=(kubernetes, linked))
-    assert ended.stderr.splitlines() == [
+    result = host.look("backup/files.sh", paths=(kubernetes, linked))
+    assert result.stderr.splitlines() == [
         f"left out: {linked} is a link",
         f"left out: {kubernetes}/core is larger than 2 MiB",
     ]
-    names = {Path(it.path).name for it in read_host_archive(ended.stdout.encode())}
+    names = {Path(file.path).name for file in read_host_archive(result.stdout.encode())}
     assert names == {"kubernetes", "pki", "ca.key", "a b$(c)'\\*", "link"}
 
 
 @WITHOUT_APPLETS
-def test_host_without_files_says_so(host: FakeHost) -> None:
-    ended = host.look("backup/files.sh", paths=(host.root / "missing",))
-    assert (ended.returncode, ended.stderr) == (1, "none of the expected files exists\n")
+def test_host_without_files_fails(host: FakeHost) -> None:
+    result = host.look("backup/files.sh", paths=(host.root / "missing",))
+    assert (result.returncode, result.stderr) == (1, "none of the expected files exists\n")

@@ -1,4 +1,4 @@
-"""The copy of the old data: complete, once, never while an etcd runs; and the list that the proof uses."""
+"""The old data is copied completely, once, and never while etcd runs. The proof uses the list of its files."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from tests.integration.templates.host import (
     OTHER_RUN,
     RUN,
     WITHOUT_APPLETS,
-    Ended,
     FakeHost,
+    ScriptResult,
     client_values,
     peer_values,
     tree,
 )
-from tests.integration.templates.open_database import an_etcd_on
+from tests.integration.templates.open_database import locked_database
 
 pytestmark = pytest.mark.every_shell
 
@@ -29,7 +29,7 @@ def kept(host: FakeHost) -> Path:
     return host.root / f"data.kr-{RUN}"
 
 
-def keep(host: FakeHost) -> Ended:
+def keep(host: FakeHost) -> ScriptResult:
     return host.act("keep/copy.sh", member=host.member, kept=kept(host))
 
 
@@ -53,14 +53,14 @@ def test_list_names_every_file_of_copy(host: FakeHost) -> None:
     host.write_member()
     host.hold()
     keep(host)
-    listed = (host.folder / "kept").read_text()
-    found = {line.split(" ", 4)[4]: line.split(" ", 4)[:4] for line in listed.splitlines()}
+    listing = (host.folder / "kept").read_text()
+    stats = {line.split(" ", 4)[4]: line.split(" ", 4)[:4] for line in listing.splitlines()}
     files = {str(path): path.stat() for path in host.member.rglob("*") if path.is_file()}
-    assert found.keys() == files.keys()
+    assert stats.keys() == files.keys()
     for path, stat in files.items():
-        device, inode, _, size = found[path]
+        device, inode, _, size = stats[path]
         assert (int(device), int(inode), int(size)) == (stat.st_dev, stat.st_ino, stat.st_size)
-    assert set(find_old_files(listed, listed)) == {f"{host.member}/snap/db", f"{host.member}/wal/0.wal"}
+    assert set(find_old_files(listing, listing)) == {f"{host.member}/snap/db", f"{host.member}/wal/0.wal"}
 
 
 def test_sums_match_files(host: FakeHost) -> None:
@@ -93,14 +93,14 @@ def test_interrupted_copy_starts_again(host: FakeHost) -> None:
     assert not part.exists() or tree(part) == tree(host.member), "links, on a host without birth times"
 
 
-def test_repeated_act_writes_list_after_interrupted_one(host: FakeHost) -> None:
+def test_retry_writes_missing_list(host: FakeHost) -> None:
     host.write_member()
     host.hold()
     keep(host)
-    listed = (host.folder / "kept").read_text()
+    listing = (host.folder / "kept").read_text()
     (host.folder / "kept").unlink()
     assert keep(host).returncode == 0
-    assert sorted((host.folder / "kept").read_text().splitlines()) == sorted(listed.splitlines())
+    assert sorted((host.folder / "kept").read_text().splitlines()) == sorted(listing.splitlines())
 
 
 @WITHOUT_APPLETS
@@ -109,8 +109,8 @@ def test_old_data_is_put_back_if_copy_fails(host: FakeHost) -> None:
     host.hold()
     before = tree(host.member)
     host.program("cp", '/bin/cp "$@"; exit 1')  # as if the disk is full
-    ended = keep(host)
-    assert (ended.returncode, ended.stdout) == (1, "the old data cannot be copied; it is back in its place\n")
+    result = keep(host)
+    assert (result.returncode, result.stdout) == (1, "the old data cannot be copied; it is back in its place\n")
     assert tree(host.member) == before
     assert sorted(host.root.glob("data.kr-*")) == []
     assert not is_kept(host)
@@ -121,8 +121,8 @@ def test_data_with_symbolic_links_is_not_set_aside(host: FakeHost) -> None:
     host.hold()
     (host.member / "wal").rename(host.root / "wal")
     (host.member / "wal").symlink_to(host.root / "wal")
-    ended = keep(host)
-    assert (ended.returncode, ended.stdout) == (3, f"refused: there are symbolic links in {host.member}\n")
+    result = keep(host)
+    assert (result.returncode, result.stdout) == (3, f"refused: there are symbolic links in {host.member}\n")
     assert not kept(host).exists()
 
 
@@ -140,33 +140,33 @@ def test_nothing_is_copied_without_hold(host: FakeHost) -> None:
     for run in (None, OTHER_RUN):
         if run:
             host.hold(run)
-        ended = keep(host)
-        assert (ended.returncode, ended.stdout) == (3, "refused: this host is not held\n")
+        result = keep(host)
+        assert (result.returncode, result.stdout) == (3, "refused: this host is not held\n")
     assert not kept(host).exists()
 
 
 def test_nothing_is_copied_while_etcd_runs(host: FakeHost) -> None:
     host.write_member()
     host.hold()
-    with an_etcd_on(host.member):
-        ended = keep(host)
-    assert (ended.returncode, ended.stdout) == (3, f"refused: an etcd runs on {host.member}\n")
+    with locked_database(host.member):
+        result = keep(host)
+    assert (result.returncode, result.stdout) == (3, f"refused: an etcd runs on {host.member}\n")
     assert not kept(host).exists()
     assert keep(host).returncode == 0
 
 
-def test_a_master_whose_data_is_gone(host: FakeHost) -> None:
+def test_missing_data_is_recorded_as_none(host: FakeHost) -> None:
     host.hold()
     assert keep(host).returncode == 0
     assert (host.folder / "kept").read_text() == "none\n"
     assert is_kept(host)
 
 
-def test_a_master_whose_data_folder_is_empty(host: FakeHost) -> None:
+def test_empty_data_directory_is_recorded_as_none(host: FakeHost) -> None:
     (host.member / "snap").mkdir(parents=True)
     host.hold()
-    ended = keep(host)
-    assert ended.returncode == 0, ended.stdout
+    result = keep(host)
+    assert result.returncode == 0, result.stdout
     assert (host.folder / "kept").read_text() == "none\n"
     assert is_kept(host)
 
@@ -176,56 +176,56 @@ def test_missing_kept_copy_is_reported(host: FakeHost) -> None:
     host.hold()
     keep(host)
     kept(host).rename(host.root / "elsewhere")
-    ended = host.look("keep/is_set_aside.sh", state=host.state, run=RUN, kept=kept(host))
-    assert (ended.returncode, ended.stdout) == (1, f"{kept(host)} is gone\n")
+    result = host.look("keep/is_set_aside.sh", state=host.state, run=RUN, kept=kept(host))
+    assert (result.returncode, result.stdout) == (1, f"{kept(host)} is gone\n")
 
 
 def without_birth_times(host: FakeHost) -> None:
-    """Stand in for coreutils before 8.31: Red Hat 8, Ubuntu 20.04, Debian 10."""
+    """Simulate coreutils before 8.31 (Red Hat 8, Ubuntu 20.04, Debian 10)."""
     host.program("stat", 'format=$(printf %s "$2" | sed s/%W/0/g)\nshift 2\nexec /usr/bin/stat -c "$format" "$@"')
 
 
 def restored_files(host: FakeHost, **values: object) -> str:
-    """Replace the member's files by new ones, as the vendor's agent may do it, and list them as the proof does."""
+    """Replace the member's files, as the vendor's agent may, and list them as the proof does."""
     shutil.rmtree(host.member)
     host.write_member()
-    asked = peer_values("https://127.0.0.1:1", ABSENT) | client_values("", ABSENT, ABSENT)
-    where = {"state": host.state, "run": RUN, "data": host.root / "data", "member": host.member, **values}
-    shown = host.facts("start/is_restored.sh", **asked, **where, revision=1, starts=host.steps("start.services"))
-    return shown["files"]
+    endpoints = peer_values("https://127.0.0.1:1", ABSENT) | client_values("", ABSENT, ABSENT)
+    paths = {"state": host.state, "run": RUN, "data": host.root / "data", "member": host.member, **values}
+    facts = host.facts("start/is_restored.sh", **endpoints, **paths, revision=1, starts=host.steps("start.services"))
+    return facts["files"]
 
 
-def test_old_log_that_is_kept_in_the_logs_own_folder_is_not_in_use(host: FakeHost) -> None:
+def test_old_wal_kept_inside_wal_directory_is_not_in_use(host: FakeHost) -> None:
     wal = host.root / "wal"
     wal.mkdir()
     (wal / "0-0.wal").write_text("old")
     host.write_member()
     host.hold()
-    ended = host.act("keep/aside.sh", member=host.member, kept=kept(host), wal=wal, kept_wal=wal / ".kept")
-    assert ended.returncode == 0, ended
-    listed = (host.folder / "kept").read_text()
+    result = host.act("keep/aside.sh", member=host.member, kept=kept(host), wal=wal, kept_wal=wal / ".kept")
+    assert result.returncode == 0, result
+    listing = (host.folder / "kept").read_text()
     host.write_member()
     (wal / "0-0.wal").write_text("restored")
-    assert find_old_files(restored_files(host, wal=wal), listed) == ()
+    assert find_old_files(restored_files(host, wal=wal), listing) == ()
     (wal / ".kept/0-0.wal").rename(wal / "0-0.wal")
-    assert find_old_files(restored_files(host, wal=wal), listed) == ("wal/0-0.wal",)
+    assert find_old_files(restored_files(host, wal=wal), listing) == ("wal/0-0.wal",)
 
 
-def test_log_with_the_inode_of_the_old_database_is_on_another_disk() -> None:
+def test_same_inode_on_another_disk_is_not_an_old_file() -> None:
     assert find_old_files("2 12 0 64 wal/0-0.wal", "1 12 0 99 /kept/snap/db") == ()
 
 
-def test_new_files_are_no_old_ones_without_birth_times(host: FakeHost) -> None:
+def test_new_files_are_not_mistaken_for_old_without_birth_times(host: FakeHost) -> None:
     """A filesystem gives a deleted file's inode number to the next new file."""
     without_birth_times(host)
     host.write_member()
     host.hold()
     assert keep(host).returncode == 0
-    listed = (host.folder / "kept").read_text()
-    assert find_old_files(listed, listed), "a member that ignores the restore"
+    listing = (host.folder / "kept").read_text()
+    assert find_old_files(listing, listing), "a member that ignores the restore"
     for _ in range(5):
         assert has_member_files(files := restored_files(host))
-        assert find_old_files(files, listed) == ()
+        assert find_old_files(files, listing) == ()
 
 
 def test_space_of_deleted_copy_is_freed_after_proof(host: FakeHost) -> None:
@@ -235,7 +235,7 @@ def test_space_of_deleted_copy_is_freed_after_proof(host: FakeHost) -> None:
     keep(host)
     links = kept(host).with_name(f"{kept(host).name}.part")
     assert disarm(host) == 0
-    assert tree(links) == tree(host.member), "files of a living member stay as they are"
+    assert tree(links) == tree(host.member), "a live member's files must not change"
     shutil.rmtree(host.member)
     assert disarm(host) == 0
     assert {path.stat().st_size for path in links.rglob("*") if path.is_file()} == {0}
@@ -269,11 +269,11 @@ def test_restore_db_stays_while_no_member_serves(host: FakeHost) -> None:
 
 @WITHOUT_APPLETS
 @pytest.mark.parametrize("file", ["keep/copy.sh", "keep/aside.sh"])
-def test_an_etcd_that_comes_up_meanwhile_waits_for_the_lock(host: FakeHost, file: str) -> None:
+def test_etcd_starting_meanwhile_waits_for_lock(host: FakeHost, file: str) -> None:
     host.write_member()
     host.hold()
     unlocked = f'[ "$1" != "{host.member}" ] || ! flock -n "$1/snap/db" true || echo unlocked >&2'
     host.program("mv", f'{unlocked}\nexec /bin/mv "$@"')
-    ended = host.act(file, member=host.member, kept=kept(host))
-    assert (ended.returncode, ended.stderr) == (0, "")
+    result = host.act(file, member=host.member, kept=kept(host))
+    assert (result.returncode, result.stderr) == (0, "")
     assert f"mv {host.member} {kept(host)}" in host.calls

@@ -1,4 +1,4 @@
-"""The live keys: the hosts' script reads a real etcd that has newer writes than its snapshot."""
+"""Listing the keys of a real etcd that has been written to since its snapshot."""
 
 from __future__ import annotations
 
@@ -24,43 +24,42 @@ from tests.support.snapshots import Member
 
 @pytest.fixture
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
-    (one,) = snapshots.members("one")
-    with snapshots.running(one, tmp_path_factory.mktemp("etcd") / "data"):
-        yield one
+    (only,) = snapshots.members("one")
+    with snapshots.running(only, tmp_path_factory.mktemp("etcd") / "data"):
+        yield only
 
 
-def view_of(member: Member) -> HostFacts:
-    view = masters(1, quorum=True)["master-1"]
-    assert isinstance(view.member.config, EtcdConfig)
-    return altered(view, config=replace(view.member.config, client_url=member.client_url, address="127.0.0.1"))
+def facts_of(member: Member) -> HostFacts:
+    facts = masters(1, quorum=True)["master-1"]
+    assert isinstance(facts.member.config, EtcdConfig)
+    return altered(facts, config=replace(facts.member.config, client_url=member.client_url, address="127.0.0.1"))
 
 
-def ask(host: FakeHost, view: HostFacts, first: bytes = FIRST_KEY, revision: int = 0) -> KeyPage:
-    look = key_page_query(view, first, revision, limit=7)
-    return read_key_page(host.look_bytes(look.file, **look.values))
+def query_page(host: FakeHost, facts: HostFacts, first: bytes = FIRST_KEY, revision: int = 0) -> KeyPage:
+    query = key_page_query(facts, first, revision, limit=7)
+    return read_key_page(host.look_bytes(query.file, **query.values))
 
 
-def read_all(host: FakeHost, view: HostFacts) -> list[tuple[bytes, int]]:
-    page = ask(host, view)
+def read_all(host: FakeHost, facts: HostFacts) -> list[tuple[bytes, int]]:
+    page = query_page(host, facts)
     revision, keys = page.revision, [*page.keys]
     while page.next_key is not None:
-        page = ask(host, view, page.next_key, revision)
+        page = query_page(host, facts, page.next_key, revision)
         keys += page.keys
     return keys
 
 
-def test_every_key_in_pages(host: FakeHost, member: Member, tmp_path: Path) -> None:
-    """The snapshot's own reader and the live pages agree; after changes, exactly these changes show."""
+def test_paged_keys_show_exactly_the_changes_since_snapshot(host: FakeHost, member: Member, tmp_path: Path) -> None:
     for number in range(30):
         snapshots.put(member, f"/registry/configmaps/shop/{number:02}", b"before")
     path = snapshots.save(member, tmp_path / "snapshot.db")
-    view = view_of(member)
-    then = dict(read_all(host, view))
+    facts = facts_of(member)
+    original = dict(read_all(host, facts))
 
     index = KeyIndex()
     open_snapshot(path, index)
-    assert len(index) == len(then)
-    assert {key: index.pop(key) for key in then} == then
+    assert len(index) == len(original)
+    assert {key: index.pop(key) for key in original} == original
 
     snapshots.put(member, "/registry/configmaps/shop/05", b"after")
     snapshots.put(member, "/registry/minions/worker-9", b"new")
@@ -68,10 +67,10 @@ def test_every_key_in_pages(host: FakeHost, member: Member, tmp_path: Path) -> N
     snapshots.delete(member, "/registry/configmaps/shop/29")
     index = KeyIndex()
     open_snapshot(path, index)
-    comparison = KeyComparison(index, "/registry/", max(then.values()), all_names=True)
-    for key, revision in read_all(host, view):
+    comparison = KeyComparison(index, "/registry/", max(original.values()), all_names=True)
+    for key, revision in read_all(host, facts):
         comparison.add(key, revision)
-    one_history, rows = comparison.result(max(then.values()) + 4)
+    one_history, rows = comparison.result(max(original.values()) + 4)
     assert one_history
     assert {(row.resource, change.value, row.changes(change).names) for row in rows for change in ChangeKind} >= {
         ("configmaps", "changed", ("shop/05",)),
@@ -85,45 +84,45 @@ def test_every_key_in_pages(host: FakeHost, member: Member, tmp_path: Path) -> N
 @WITHOUT_APPLETS
 def test_values_do_not_leave_the_host(host: FakeHost, member: Member) -> None:
     snapshots.put(member, "/registry/secrets/shop/password", b"correct horse")
-    look = key_page_query(view_of(member), FIRST_KEY, 0)
+    query = key_page_query(facts_of(member), FIRST_KEY, 0)
     host.program("gzip", "exec cat")
-    answer = host.look_bytes(look.file, **look.values)
-    assert snapshots.base64_of(b"/registry/secrets/shop/password").encode() in answer
-    assert snapshots.base64_of(b"correct horse").encode() not in answer
-    assert b'"value"' not in answer
-    assert read_key_page(answer).keys
+    response = host.look_bytes(query.file, **query.values)
+    assert snapshots.base64_of(b"/registry/secrets/shop/password").encode() in response
+    assert snapshots.base64_of(b"correct horse").encode() not in response
+    assert b'"value"' not in response
+    assert read_key_page(response).keys
 
 
-def test_a_revision_that_is_compacted_is_refused_in_words(host: FakeHost, member: Member) -> None:
+def test_compacted_revision_raises(host: FakeHost, member: Member) -> None:
     snapshots.put(member, "/registry/configmaps/shop/x", b"")
-    revision = ask(host, view_of(member)).revision
+    revision = query_page(host, facts_of(member)).revision
     snapshots.put(member, "/registry/configmaps/shop/x", b"")
     snapshots.compact(member, revision + 1)
     with pytest.raises(ResponseError, match="compacted"):
-        ask(host, view_of(member), revision=revision)
+        query_page(host, facts_of(member), revision=revision)
 
 
-def test_a_member_that_is_down(host: FakeHost) -> None:
-    (nobody,) = snapshots.members("nobody")
+def test_stopped_member_raises(host: FakeHost) -> None:
+    (stopped,) = snapshots.members("nobody")
     with pytest.raises(ResponseError, match="no answer"):
-        ask(host, view_of(nobody))
+        query_page(host, facts_of(stopped))
 
 
-def test_a_damaged_answer_is_refused() -> None:
+def test_damaged_response_raises() -> None:
     with pytest.raises(ResponseError, match="damaged"):
         read_key_page(b"\x1f\x8bxxxxxxxxxxxx")
     with pytest.raises(ResponseError, match="no answer"):
         read_key_page(b"")
 
 
-def test_the_member_that_knows_most_is_asked() -> None:
-    views = masters(quorum=True)
-    live = views["master-2"].member.live
+def test_newest_serving_member_is_chosen() -> None:
+    all_facts = masters(quorum=True)
+    live = all_facts["master-2"].member.live
     assert live
-    views["master-2"] = altered(views["master-2"], live=replace(live, revision=60_000))
-    silent = replace(live, revision=70_000, answers_clients=False)
-    views["master-3"] = altered(views["master-3"], live=silent)
-    asked = newest_serving_member(views)
-    assert asked
-    assert asked.host == "master-2"
+    all_facts["master-2"] = altered(all_facts["master-2"], live=replace(live, revision=60_000))
+    unreachable = replace(live, revision=70_000, answers_clients=False)
+    all_facts["master-3"] = altered(all_facts["master-3"], live=unreachable)
+    chosen = newest_serving_member(all_facts)
+    assert chosen
+    assert chosen.host == "master-2"
     assert newest_serving_member(masters()) is None

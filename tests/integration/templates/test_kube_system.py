@@ -1,4 +1,4 @@
-"""The identity of the cluster: the volume's look asks a real etcd for the namespace kube-system."""
+"""The volume query identifies the cluster by reading the kube-system namespace from a real etcd."""
 
 from __future__ import annotations
 
@@ -16,35 +16,35 @@ from tests.support.kubernetes_objects import object_bytes
 UID = "6c1e7a52-0000-4f6b-9d0e-1b2c3d4e5f60"
 
 
-def test_a_live_member_tells_the_uid_of_kube_system(host: FakeHost, tmp_path: Path) -> None:
+def test_live_member_reports_kube_system_uid(host: FakeHost, tmp_path: Path) -> None:
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
-        where = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
-        before = parse_live_member(host.facts("observe/volume.sh", **where))
+        values = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
+        before = parse_live_member(host.facts("observe/volume.sh", **values))
         namespace = object_bytes("v1", "Namespace", "", "kube-system", UID)
         snapshots.put(member, "/registry/namespaces/kube-system", namespace)
-        after = parse_live_member(host.facts("observe/volume.sh", **where))
-        elsewhere = parse_live_member(host.facts("observe/volume.sh", **where | {"prefix": "/kubernetes.io"}))
+        after = parse_live_member(host.facts("observe/volume.sh", **values))
+        elsewhere = parse_live_member(host.facts("observe/volume.sh", **values | {"prefix": "/kubernetes.io"}))
     assert before and after and elsewhere
     assert (before.kube_system_uid, after.kube_system_uid, elsewhere.kube_system_uid) == (None, UID, None)
 
 
-def test_the_look_costs_a_member_no_hash_and_sees_which_data_it_runs_on(host: FakeHost, tmp_path: Path) -> None:
+def test_query_requests_no_hash_and_detects_unused_database(host: FakeHost, tmp_path: Path) -> None:
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.put(member, "/registry/pods/a", b"x")
         shutil.copytree(tmp_path / "data/member/snap", tmp_path / "stale/member/snap")
         used, stale = (
-            host.facts("observe/volume.sh", **volume_values(it, it / "member", member.peer_url, member.client_url))
-            for it in (tmp_path / "data", tmp_path / "stale")
+            host.facts("observe/volume.sh", **volume_values(data, data / "member", member.peer_url, member.client_url))
+            for data in (tmp_path / "data", tmp_path / "stale")
         )
     live = parse_live_member(used)
     assert live and (live.revision, "peer_hashkv" in used) == (2, False)
     assert ("database_unused" in used, "database_unused" in stale) == (False, True)
 
 
-def test_a_member_that_dies_during_the_look_does_not_run_on_other_data(host: FakeHost, tmp_path: Path) -> None:
+def test_database_is_not_reported_unused_if_member_dies_during_query(host: FakeHost, tmp_path: Path) -> None:
     (member,), data = snapshots.members("etcd0"), tmp_path / "data"
     with snapshots.start(member, data) as etcd:
         try:
@@ -59,8 +59,8 @@ def test_a_member_that_dies_during_the_look_does_not_run_on_other_data(host: Fak
     assert "database_unused" not in facts
 
 
-def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> None:
-    """Its snapshot is for etcd's own users alone: the run must not wait for one."""
+def test_member_with_authentication_skips_safety_snapshot(host: FakeHost, tmp_path: Path) -> None:
+    """Only etcd users may take a snapshot, so the run must not wait for one."""
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.call(member, "maintenance/status", {})
@@ -74,7 +74,7 @@ def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> N
             )
         )
     assert live and live.requires_user and live.has_quorum and live.revision
-    views = {name: builders.altered(view, live=live) for name, view in builders.masters().items()}
-    masters = build_masters(builders.inventory(), views, builders.RUN)
+    all_facts = {name: builders.altered(facts, live=live) for name, facts in builders.masters().items()}
+    masters = build_masters(builders.inventory(), all_facts, builders.RUN)
     phase = safeguard_phase(masters, KUBLR)
-    assert (phase.steps, phase.note) == ((), "no safety snapshot: etcd gives one to its own users alone")
+    assert (phase.steps, phase.note) == ((), "no safety snapshot: etcd requires an authenticated user")

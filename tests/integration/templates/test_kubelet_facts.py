@@ -1,4 +1,4 @@
-"""What a host reports about its kubelet and its logins to the API server, read by a real shell and openssl."""
+"""A host's facts about its kubelet and API credentials, read with a real shell and openssl."""
 
 import base64
 from dataclasses import replace
@@ -46,15 +46,15 @@ def test_first_kubeconfig_with_credentials_is_the_login(host):
     (host.root / "no-key").write_text(f"client-certificate-data: {data}\nclient-key: /absent\n")
     (host.root / "good").write_text(f"client-certificate-data: {data}\nclient-key-data: {data}\n")
     paths = [str(host.root / name) for name in ("absent", "no-key", "good", "unasked")]
-    ended = host.look("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
+    result = host.look("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
     logins = read_start_requirements(
         host.facts("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
     ).logins
     assert [(path, bool(fault)) for path, fault in logins] == [(paths[0], True), (paths[1], True), (paths[2], False)]
-    assert "secret" not in ended.stdout + ended.stderr
+    assert "secret" not in result.stdout + result.stderr
 
 
 def test_controllers_start_even_if_the_api_server_never_gets_ready(host):
     host.program("curl", "exit 7")
-    ended = host.act("api/wait.sh", port=6443, seconds=0, addresses=("127.0.0.1",))
-    assert (ended.returncode, "start anyway" in ended.stdout) == (0, True)
+    result = host.act("api/wait.sh", port=6443, seconds=0, addresses=("127.0.0.1",))
+    assert (result.returncode, "start anyway" in result.stdout) == (0, True)

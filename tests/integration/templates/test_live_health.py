@@ -1,4 +1,4 @@
-"""What the probes make of a real etcd that is out of space, and the commands that `check` prints for it."""
+"""Probing a real etcd that is out of space, and the remedy that `check` prints."""
 
 import subprocess
 from dataclasses import replace
@@ -26,7 +26,7 @@ def probe(host, member):
 
 
 @pytest.mark.parametrize("gateway", ["true", "false"])
-def test_printed_commands_end_the_alarm(host, gateway):
+def test_printed_commands_clear_alarm(host, gateway):
     (member,) = snapshots.members("a")
     etcdctl = [str(snapshots.Tools().etcd.with_name("etcdctl")), f"--endpoints={member.client_url}"]
     with snapshots.running(member, host.root / "data", "--quota-backend-bytes=2000000"):
@@ -40,14 +40,14 @@ def test_printed_commands_end_the_alarm(host, gateway):
         live = probe(host, member)
         assert (live.alarms, live.has_quorum, live.revision > 2) == (("NOSPACE",), True, True)
 
-        (view,) = builders.masters(1).values()
-        config = replace(view.member.config, client_url=member.client_url)
-        views = {view.host: builders.altered(view, live=live, config=config, etcdctl=etcdctl[0])}
+        (master,) = builders.masters(1).values()
+        config = replace(master.member.config, client_url=member.client_url)
+        all_facts = {master.host: builders.altered(master, live=live, config=config, etcdctl=etcdctl[0])}
         inventory = builders.inventory(1)
         inventory = inventory.model_copy(
-            update={"hosts": [it.model_copy(update={"user": "root"}) for it in inventory.hosts]}
+            update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
-        subprocess.run(["sh", "-c", diagnose(inventory, views, (), None).command.words[-1]], check=True)
+        subprocess.run(["sh", "-c", diagnose(inventory, all_facts, (), None).command.words[-1]], check=True)
 
         assert probe(host, member).alarms == ()
         subprocess.run([*etcdctl, "put", "key", "again"], check=True)

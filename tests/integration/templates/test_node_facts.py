@@ -1,4 +1,4 @@
-"""A container runtime that hangs is named within seconds, and one that is down is not asked."""
+"""A hung container runtime is reported within seconds, and a stopped one is not queried."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from tests.integration.templates.host import FakeHost
 from tools.docs.markdown import ROOT
 
 
-def hung(host: FakeHost, docker: str, *, active: bool = True) -> str:
-    """What the look says about a docker that does this, on a socket of its own."""
+def hung_runtimes(host: FakeHost, docker: str, *, active: bool = True) -> str:
+    """Return the query's output for a docker stub that runs the given shell code."""
     host.program("systemctl", f"exit {0 if active else 3}")
     host.program("docker", docker)
     text = (ROOT / "templates/host/lib/node_facts.sh").read_text()
@@ -23,16 +23,16 @@ def hung(host: FakeHost, docker: str, *, active: bool = True) -> str:
         return subprocess.run(argv, capture_output=True, text=True, check=True, env=environment, timeout=60).stdout
 
 
-def test_a_runtime_that_hangs(host: FakeHost) -> None:
-    began = time.monotonic()
-    assert hung(host, "exec sleep 50") == "docker\n"
-    assert time.monotonic() - began < 40
+def test_hung_runtime_is_reported(host: FakeHost) -> None:
+    started_at = time.monotonic()
+    assert hung_runtimes(host, "exec sleep 50") == "docker\n"
+    assert time.monotonic() - started_at < 40
 
 
-def test_a_runtime_that_answers_in_any_way(host: FakeHost) -> None:
-    assert hung(host, "exit 1") == ""
+def test_failing_runtime_is_not_hung(host: FakeHost) -> None:
+    assert hung_runtimes(host, "exit 1") == ""
 
 
-def test_a_runtime_that_is_down_is_not_asked(host: FakeHost) -> None:
-    assert hung(host, "exec sleep 50", active=False) == ""
+def test_stopped_runtime_is_not_queried(host: FakeHost) -> None:
+    assert hung_runtimes(host, "exec sleep 50", active=False) == ""
     assert not [call for call in host.calls if call.startswith("docker")]

@@ -1,4 +1,4 @@
-"""A real etcd that listens on all addresses and checks its peers' certificates, asked by its own host."""
+"""A host queries its own real etcd, which listens on all addresses and verifies peer certificates."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tools.demo.certificates import CertificateAuthority
 
 
 def own_address() -> str:
-    """An address of this machine other than loopback. UDP sends nothing when it connects."""
+    """Return a non-loopback address of this machine. Connecting a UDP socket sends nothing."""
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         probe.connect(("192.0.2.1", 9))
         return str(probe.getsockname()[0])
@@ -35,52 +35,52 @@ def is_healthy(member: snapshots.Member) -> bool:
 
 
 @contextmanager
-def member_with(folder: Path, names: Sequence[str]) -> Iterator[dict[str, object]]:
-    """Run a member whose peer certificate has these names. Yields the values for the look at it."""
-    (member,), authority = snapshots.members("etcd0"), CertificateAuthority.new("ca")
-    tls = (folder / "ca.crt", folder / "peer.crt", folder / "peer.key")
-    tls[0].write_bytes(authority.pem)
-    authority.issue(folder / "peer", names)
+def running_member(directory: Path, names: Sequence[str]) -> Iterator[dict[str, object]]:
+    """Run a member whose peer certificate has these names, and yield the values for the volume query."""
+    (member,), ca = snapshots.members("etcd0"), CertificateAuthority.new("ca")
+    tls = (directory / "ca.crt", directory / "peer.crt", directory / "peer.key")
+    tls[0].write_bytes(ca.pem)
+    ca.issue(directory / "peer", names)
     url = f"https://{own_address()}:{member.peer_port}"
     flags = [f"--peer-{name}-file={path}" for name, path in zip(("trusted-ca", "cert", "key"), tls, strict=True)]
     flags += [f"--listen-peer-urls=https://0.0.0.0:{member.peer_port}", "--peer-client-cert-auth"]
     flags += [f"--initial-advertise-peer-urls={url}", f"--initial-cluster=etcd0={url}"]
-    with snapshots.start(member, folder / "data", *flags) as process:
+    with snapshots.start(member, directory / "data", *flags) as process:
         try:
             wait(lambda: is_healthy(member), "etcd")
-            yield volume_values(folder / "data", folder, url, member.client_url) | peer_values(url, tls)
+            yield volume_values(directory / "data", directory, url, member.client_url) | peer_values(url, tls)
         finally:
             process.kill()
 
 
-def seen(host: FakeHost, values: dict[str, object]) -> HostFacts:
+def observe(host: FakeHost, values: dict[str, object]) -> HostFacts:
     return read_volume(masters()["master-1"], host.facts("observe/volume.sh", **values))
 
 
-def test_a_certificate_need_not_be_valid_for_loopback(host: FakeHost, tmp_path: Path) -> None:
-    with member_with(tmp_path, [own_address()]) as values:
-        assert seen(host, values).member.has_quorum
+def test_certificate_need_not_cover_loopback(host: FakeHost, tmp_path: Path) -> None:
+    with running_member(tmp_path, [own_address()]) as values:
+        assert observe(host, values).member.has_quorum
 
 
-def test_a_member_that_refuses_blocks_and_one_that_is_down_does_not(host: FakeHost, tmp_path: Path) -> None:
-    with member_with(tmp_path, ["10.9.9.9"]) as values:
-        (finding,) = check_proof_possible(inventory().masters[0], seen(host, values))
+def test_refusing_member_blocks_but_stopped_member_does_not(host: FakeHost, tmp_path: Path) -> None:
+    with running_member(tmp_path, ["10.9.9.9"]) as values:
+        (finding,) = check_proof_possible(inventory().masters[0], observe(host, values))
     assert finding.name == "member-refuses"
     assert f"{values['peer_url']}: curl: (60)" in finding.what
-    assert not list(check_proof_possible(inventory().masters[0], seen(host, values)))
+    assert not list(check_proof_possible(inventory().masters[0], observe(host, values)))
 
 
-@pytest.mark.parametrize("questions", [1, 2, 3, 4])
-def test_a_member_that_dies_while_it_is_asked_does_not_refuse(host: FakeHost, tmp_path: Path, questions: int) -> None:
-    """With damaged data, etcd opens its ports, ends, and is started again. The stand-in hangs up a few times."""
-    with member_with(tmp_path, [own_address()]) as values:
+@pytest.mark.parametrize("requests", [1, 2, 3, 4])
+def test_member_that_dies_during_query_does_not_block(host: FakeHost, tmp_path: Path, requests: int) -> None:
+    """With damaged data, etcd opens its ports, exits and is restarted. The fake server closes a few connections."""
+    with running_member(tmp_path, [own_address()]) as values:
         port = int(str(values["peer_url"]).rpartition(":")[2])
 
     def hang_up(listening: socket.socket) -> None:
-        for _ in range(questions - 1):
+        for _ in range(requests - 1):
             listening.accept()[0].close()
         with listening.accept()[0]:
             listening.close()
 
     threading.Thread(target=hang_up, args=(socket.create_server(("", port)),), daemon=True).start()
-    assert not list(check_proof_possible(inventory().masters[0], seen(host, values)))
+    assert not list(check_proof_possible(inventory().masters[0], observe(host, values)))

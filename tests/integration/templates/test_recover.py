@@ -1,4 +1,4 @@
-"""Requests that a host passes to its own API server: a real shell, real curl, real TLS with a client certificate."""
+"""A host forwards requests to its own API server, with a real shell, curl and mutual TLS."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ REQUESTS = (
 
 
 class Echo(BaseHTTPRequestHandler):
-    """Answers with the request that it got. Only a client with a certificate gets more than /readyz."""
+    """Echo each request. Only /readyz is served without a client certificate."""
 
     ready: ClassVar[str] = "ok"
 
@@ -47,8 +47,8 @@ class Echo(BaseHTTPRequestHandler):
         elif self.path == "/refused":
             self._send(404, "404 page not found\n")
         else:
-            told = [self.command, self.path, self.headers["Content-Type"], body and json.loads(body)]
-            self._send(201, json.dumps({"told": told}, ensure_ascii=False) + "\n")
+            echo = [self.command, self.path, self.headers["Content-Type"], body and json.loads(body)]
+            self._send(201, json.dumps({"echo": echo}, ensure_ascii=False) + "\n")
 
     do_GET = do_POST = do_PUT = do_PATCH = _answer  # noqa: N815 - the base class calls these names
 
@@ -64,12 +64,12 @@ class Echo(BaseHTTPRequestHandler):
 
 
 @pytest.fixture(scope="module")
-def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiAccess]:
+def access(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiAccess]:
     pki = tmp_path_factory.mktemp("pki")
-    authority = CertificateAuthority.new("ca")
-    (pki / "ca.crt").write_bytes(authority.pem)
-    authority.issue(pki / "admin", ["admin"])
-    authority.issue(pki / "server", ["cp.lab"])
+    ca = CertificateAuthority.new("ca")
+    (pki / "ca.crt").write_bytes(ca.pem)
+    ca.issue(pki / "admin", ["admin"])
+    ca.issue(pki / "server", ["cp.lab"])
     config = pki / "admin.conf"
     config.write_text(
         "clusters:\n- cluster:\n    certificate-authority: ca.crt\n    server: https://cp.lab:6443\n"
@@ -79,36 +79,38 @@ def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiAccess]:
         yield ApiAccess(port, ("127.0.0.1",), str(config))
 
 
-def ask(host: FakeHost, door: ApiAccess, requests: tuple[ApiRequest, ...] = REQUESTS) -> ResponseBatch:
-    script = api_request_script(door, requests)
-    ended = host.look(script.file, **{**script.values, "memory": host.state})
-    assert ended.returncode == 0, ended.stderr
-    assert not list(host.state.glob("orchestrator.*")), "it leaves the client's key behind"
-    return read_response_batch(ended.stdout, len(requests))
+def send(host: FakeHost, access: ApiAccess, requests: tuple[ApiRequest, ...] = REQUESTS) -> ResponseBatch:
+    script = api_request_script(access, requests)
+    result = host.look(script.file, **{**script.values, "memory": host.state})
+    assert result.returncode == 0, result.stderr
+    assert not list(host.state.glob("orchestrator.*")), "the script left the client key behind"
+    return read_response_batch(result.stdout, len(requests))
 
 
-def told(request: ApiRequest) -> list[Any]:
+def expected_echo(request: ApiRequest) -> list[Any]:
     return [request.method, request.path, request.media, request.body if request.body is not None else ""]
 
 
-def test_requests_and_answers_pass_unchanged(host: FakeHost, door: ApiAccess) -> None:
-    assert ask(host, door) == ResponseBatch(
-        (*(ApiResponse(201, {"told": told(it)}) for it in REQUESTS[:3]), ApiResponse(404))
+def test_requests_and_responses_pass_unchanged(host: FakeHost, access: ApiAccess) -> None:
+    assert send(host, access) == ResponseBatch(
+        (*(ApiResponse(201, {"echo": expected_echo(request)}) for request in REQUESTS[:3]), ApiResponse(404))
     )
-    assert ask(host, door, ()) == ResponseBatch(())
+    assert send(host, access, ()) == ResponseBatch(())
 
 
-def test_no_argument_has_a_secret(host: FakeHost, door: ApiAccess) -> None:
-    """Everybody on a host can read the arguments of its processes."""
+def test_secrets_are_never_passed_as_arguments(host: FakeHost, access: ApiAccess) -> None:
+    """Every user of a host can read the arguments of its processes."""
     for name in ("curl", "tr"):
         host.program(name, f'exec /usr/bin/{name} "$@"')
-    assert len(ask(host, door).responses) == len(REQUESTS)
+    assert len(send(host, access).responses) == len(REQUESTS)
     assert sum("--request POST" in call for call in host.calls) == 1
     assert "c2VjcmV0" not in "".join(host.calls)
 
 
-def test_why_it_is_not_asked(host: FakeHost, door: ApiAccess, monkeypatch: pytest.MonkeyPatch) -> None:
-    missing = ApiAccess(door.port, door.addresses, "/absent/admin.conf")
-    assert ask(host, missing) == ResponseBatch(fault="there is no /absent/admin.conf")
+def test_missing_kubeconfig_and_unresponsive_server_are_reported(
+    host: FakeHost, access: ApiAccess, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    missing = ApiAccess(access.port, access.addresses, "/absent/admin.conf")
+    assert send(host, missing) == ResponseBatch(fault="there is no /absent/admin.conf")
     monkeypatch.setattr(Echo, "ready", "")
-    assert ask(host, door) == ResponseBatch(fault="its API server does not answer")
+    assert send(host, access) == ResponseBatch(fault="its API server does not respond")

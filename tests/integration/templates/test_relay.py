@@ -1,4 +1,4 @@
-"""templates/relay.sh on one host, in every shell: the data on standard input, and the line in authorized_keys."""
+"""templates/relay.sh on one host, in every shell: receiving data on stdin and editing authorized_keys."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def run(host: FakeHost, function: str, stdin: bytes = b"", **values: object) -> 
 
 
 def argv(host: FakeHost, function: str, **values: object) -> list[str]:
-    known: dict[str, object] = {
+    defaults: dict[str, object] = {
         "state": host.state,
         "run": host.run,
         "attempt": host.attempt,
@@ -45,48 +45,48 @@ def argv(host: FakeHost, function: str, **values: object) -> list[str]:
         "line": "",
         "address": "",
     }
-    lines = [f"{name}={shlex.quote(str(value))}" for name, value in (known | values).items()]
+    lines = [f"{name}={shlex.quote(str(value))}" for name, value in (defaults | values).items()]
     text = "\n".join((*(TEXTS[name] for name in (*FUNCTION_TEMPLATES, "relay.sh")), *lines, function))
     (host.folder / "attempt").write_text(f"{host.attempt}\n")
     (host.folder / "snapshot.db.part.1").touch()
     return [*host.shell, "-c", text]
 
 
-def left(host: FakeHost) -> set[str]:
+def run_files(host: FakeHost) -> set[str]:
     return {path.name for path in host.folder.iterdir()}
 
 
-def test_what_comes_is_unpacked_hashed_and_told(host: FakeHost) -> None:
-    done = run(host, "take", gzip.compress(CONTENT))
-    assert done.returncode == 0, done.stderr
-    said = done.stdout.decode().split("\n")
-    assert said[0] == "ready"
-    told = said.index(f"sum {hashlib.sha256(CONTENT).hexdigest()}")  # `telling` may print its position once more
-    assert said[told - 1] == f"at {len(CONTENT)}"
+def test_received_data_is_decompressed_and_hashed(host: FakeHost) -> None:
+    result = run(host, "take", gzip.compress(CONTENT))
+    assert result.returncode == 0, result.stderr
+    lines = result.stdout.decode().split("\n")
+    assert lines[0] == "ready"
+    sum_index = lines.index(f"sum {hashlib.sha256(CONTENT).hexdigest()}")  # one more progress line may follow
+    assert lines[sum_index - 1] == f"at {len(CONTENT)}"
     assert (host.folder / "snapshot.db.part.1").read_bytes() == CONTENT
-    assert left(host) == {"attempt", "snapshot.db.part.1", "snapshot.db.receiver"}
+    assert run_files(host) == {"attempt", "snapshot.db.part.1", "snapshot.db.receiver"}
 
 
 @pytest.mark.parametrize("packing", ["gzip", "none"])
-def test_a_giver_without_end_fills_no_disk(host: FakeHost, packing: str) -> None:
-    """Packed, 64 MiB of zeros are 64 KiB: what they become is bounded, too."""
+def test_endless_sender_cannot_fill_disk(host: FakeHost, packing: str) -> None:
+    """64 MiB of zeros compress to 64 KiB, so the decompressed size must be limited as well."""
     stream = b"\0" * (64 << 20)
-    done = run(host, "take", gzip.compress(stream, 1) if packing == "gzip" else stream, packing=packing)
-    assert b"sum " + hashlib.sha256(CONTENT).hexdigest().encode() not in done.stdout
+    result = run(host, "take", gzip.compress(stream, 1) if packing == "gzip" else stream, packing=packing)
+    assert b"sum " + hashlib.sha256(CONTENT).hexdigest().encode() not in result.stdout
     arrived = (host.folder / "snapshot.db.part.1").stat().st_size
     assert arrived <= len(CONTENT) * 65 // 64 + (2 << 20)
-    assert not {name for name in left(host) if name.startswith("relay.")}
+    assert not {name for name in run_files(host) if name.startswith("relay.")}
 
 
-def test_a_taker_without_end_fills_no_memory(host: FakeHost) -> None:
+def test_endless_receiver_output_cannot_fill_memory(host: FakeHost) -> None:
     host.program("ssh", 'case $* in *-G*) exit ;; esac; head -c 5000000 /dev/zero | tr "\\0" x >&2; exit 255')
     values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "port": 22, "login": "ops"}
-    done = run(host, "forward true", b"", record_and_exec='shift; exec "$@"', **values)
-    assert done.stdout.startswith(b"gave 255 xxx") and len(done.stdout) < 5000
+    result = run(host, "forward true", b"", record_and_exec='shift; exec "$@"', **values)
+    assert result.stdout.startswith(b"gave 255 xxx") and len(result.stdout) < 5000
 
 
 @pytest.mark.parametrize(("version", "is_closed"), [("7.4p1", True), ("7.9p1", False), ("10.0p2", False)])
-def test_an_sshd_that_lets_no_key_expire_takes_nothing(host: FakeHost, version: str, is_closed: bool) -> None:
+def test_sshd_without_key_expiry_is_not_a_receiver(host: FakeHost, version: str, is_closed: bool) -> None:
     settings = "pubkeyauthentication yes\\nauthorizedkeysfile .ssh/authorized_keys\\nforcecommand none\\n"
     host.program("sshd", f'if [ "$1" = -T ]; then printf "{settings}"; else echo "OpenSSH_{version}, OpenSSL" >&2; fi')
     assert ("closed its sshd" in host.look("observe/transfer.sh", peers=()).stdout) is is_closed
@@ -98,28 +98,30 @@ def test_sshd_settings_in_mixed_case_are_read(host: FakeHost) -> None:
     assert f"keys {LOGIN} /Keys/{LOGIN}\n" in host.look("observe/transfer.sh", peers=()).stdout
 
 
-def test_it_goes_on_from_what_has_come_before(host: FakeHost) -> None:
+def test_transfer_resumes_at_offset(host: FakeHost) -> None:
     (host.folder / "snapshot.db.part.1").write_bytes(CONTENT[:1000] + b"half a frame that is cut off")
-    done = run(host, "take", gzip.compress(CONTENT[1000:2000]) + gzip.compress(CONTENT[2000:]), offset=1000)
-    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" in done.stdout.decode()
+    result = run(host, "take", gzip.compress(CONTENT[1000:2000]) + gzip.compress(CONTENT[2000:]), offset=1000)
+    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" in result.stdout.decode()
     assert (host.folder / "snapshot.db.part.1").read_bytes() == CONTENT
 
 
 @pytest.mark.parametrize("stream", [gzip.compress(CONTENT)[:-30_000], b"no such stream", gzip.compress(CONTENT)[20:]])
-def test_a_stream_that_cannot_be_unpacked_has_no_sum(host: FakeHost, stream: bytes) -> None:
-    done = run(host, "take", stream)
-    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" not in done.stdout.decode()
+def test_corrupt_stream_reports_no_checksum(host: FakeHost, stream: bytes) -> None:
+    result = run(host, "take", stream)
+    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" not in result.stdout.decode()
     assert CONTENT.startswith((host.folder / "snapshot.db.part.1").read_bytes())
-    assert not {name for name in left(host) if name.startswith("relay.")}
+    assert not {name for name in run_files(host) if name.startswith("relay.")}
 
 
-def test_the_part_becomes_the_file_unless_fenced(host: FakeHost) -> None:
+def test_partial_file_is_adopted_unless_fenced(host: FakeHost) -> None:
     run(host, "take", gzip.compress(CONTENT))
-    where = shlex.join(map(str, (host.state, host.run, "2-other", host.folder / "snapshot.db", "-", host.folder / "x")))
-    assert run(host, f"adopt {where}").stdout.decode() == f"fenced {host.attempt}\n"
+    arguments = shlex.join(
+        map(str, (host.state, host.run, "2-other", host.folder / "snapshot.db", "-", host.folder / "x"))
+    )
+    assert run(host, f"adopt {arguments}").stdout.decode() == f"fenced {host.attempt}\n"
     part = host.folder / "snapshot.db.part.1"
-    where = shlex.join(map(str, (host.state, host.run, host.attempt, host.folder / "snapshot.db", "-", part)))
-    assert run(host, f"adopt {where}").stdout.decode() == "whole\n"
+    arguments = shlex.join(map(str, (host.state, host.run, host.attempt, host.folder / "snapshot.db", "-", part)))
+    assert run(host, f"adopt {arguments}").stdout.decode() == "whole\n"
     assert (host.folder / "snapshot.db").read_bytes() == CONTENT
 
 
@@ -127,15 +129,15 @@ def test_the_part_becomes_the_file_unless_fenced(host: FakeHost) -> None:
 
 
 @pytest.mark.parametrize("before", [None, b"", b"ssh-rsa BBBB me\n", b"# no end", b"one\ntwo", b"grep [.*] this\n\n\n"])
-def test_the_line_comes_and_goes_and_no_other_byte_changes(host: FakeHost, before: bytes | None) -> None:
+def test_key_is_added_and_removed_without_other_changes(host: FakeHost, before: bytes | None) -> None:
     keys = host.root / "home/.ssh/authorized_keys"
     (host.root / "home").mkdir()
     if before is not None:
         keys.parent.mkdir(mode=0o700)
         keys.write_bytes(before)
         keys.chmod(0o640)
-    done = run(host, PREPARED, line=LINE)
-    assert done.returncode == 0, done.stderr
+    result = run(host, PREPARED, line=LINE)
+    assert result.returncode == 0, result.stderr
     *others, added = keys.read_text().splitlines()
     assert [line.encode() for line in others] == (before or b"").splitlines()
     assert added.startswith('restrict,expiry-time="2') and f"{LINE} orchestrator-{host.run}" in added
@@ -146,10 +148,10 @@ def test_the_line_comes_and_goes_and_no_other_byte_changes(host: FakeHost, befor
     else:
         assert keys.read_bytes() == before
         assert keys.stat().st_mode & 0o777 == 0o640
-    assert left(host) == {"attempt", "snapshot.db.part.1"}
+    assert run_files(host) == {"attempt", "snapshot.db.part.1"}
 
 
-def test_a_copy_that_a_power_cut_has_left_is_deleted(host: FakeHost) -> None:
+def test_copy_left_by_power_cut_is_deleted(host: FakeHost) -> None:
     keys = host.root / "home/.ssh/authorized_keys"
     keys.parent.mkdir(parents=True)
     for name in ("", f".kr-{host.run}", f".kr-{host.run}.1-a1b2-0", ".kr-other"):
@@ -161,8 +163,8 @@ def test_a_copy_that_a_power_cut_has_left_is_deleted(host: FakeHost) -> None:
 
 @WITHOUT_APPLETS
 @pytest.mark.parametrize("program", ["cp", "grep", "sync", "cat"])
-def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
-    """The program writes a part of its output and says so, as on a disk without room."""
+def test_full_disk_loses_no_key(host: FakeHost, program: str) -> None:
+    """The stub writes part of its output and fails, as on a full disk."""
     keys = host.root / "home/.ssh/authorized_keys"
     keys.parent.mkdir(parents=True)
     before = "".join(f"ssh-rsa KEY{number} ana\n" for number in range(60)) + "ssh-rsa LAST without a newline"
@@ -171,8 +173,8 @@ def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
     with_ours = keys.read_text()
     assert LINE in with_ours
     real = shutil.which(program)
-    half = f'case "$*" in *authorized_keys*) {real} "$@" | head -c 700; exit 2 ;; esac; exec {real} "$@"'
-    host.program(program, half)
+    partial_write = f'case "$*" in *authorized_keys*) {real} "$@" | head -c 700; exit 2 ;; esac; exec {real} "$@"'
+    host.program(program, partial_write)
     path = f"PATH={host.programs}:$PATH; "
     run(host, path + 'clean_up_relay "$state" "$run"')
     assert keys.read_text() in (with_ours, before)
@@ -183,15 +185,17 @@ def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
     assert keys.read_text() == before
 
 
-def test_a_late_end_of_an_older_try_deletes_no_newer_pipe(host: FakeHost) -> None:
-    """In one folder for both, the older try removed it between the newer one's mkdir and mkfifo."""
-    folders = [host.folder / f"relay.1-a1b2-{number}" for number in range(2)]
-    older, newer = (run(host, 'start_transfer; echo "${pipe%/*}"', folder=folder).stdout for folder in folders)
+def test_older_try_does_not_delete_pipe_of_newer_try(host: FakeHost) -> None:
+    """With a shared directory, the older try could remove it between the newer try's mkdir and mkfifo."""
+    directories = [host.folder / f"relay.1-a1b2-{number}" for number in range(2)]
+    older, newer = (
+        run(host, 'start_transfer; echo "${pipe%/*}"', folder=directory).stdout for directory in directories
+    )
     assert older and newer and older != newer
 
 
-def test_root_follows_no_link_in_a_users_folder(host: FakeHost) -> None:
-    """The login user expects root to write there, and has put a link to root's file where the new one would be."""
+def test_root_follows_no_symlink_in_user_directory(host: FakeHost) -> None:
+    """The login user has put a symlink to root's file at the path of the temporary copy."""
     user = "nobody" if os.getuid() == 0 else LOGIN
     victim = host.root / "sudoers"
     victim.write_text("root ALL\n")
@@ -208,7 +212,7 @@ def test_root_follows_no_link_in_a_users_folder(host: FakeHost) -> None:
     assert victim.owner() == LOGIN
 
 
-def test_a_link_stays_a_link(host: FakeHost) -> None:
+def test_symlink_is_preserved(host: FakeHost) -> None:
     keys, real = host.root / "home/.ssh/authorized_keys", host.root / "elsewhere"
     keys.parent.mkdir(parents=True)
     real.write_text("ssh-rsa BBBB me\n")
@@ -219,22 +223,22 @@ def test_a_link_stays_a_link(host: FakeHost) -> None:
     assert keys.is_symlink() and real.read_text() == "ssh-rsa BBBB me\n"
 
 
-def test_a_key_never_leaves_its_host(host: FakeHost) -> None:
-    done = run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
+def test_private_key_never_leaves_host(host: FakeHost) -> None:
+    result = run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
     key = host.folder / "relay.1-a1b2-0/key"
-    assert done.stdout.decode().split()[:2] == ["key", "ssh-ed25519"]
+    assert result.stdout.decode().split()[:2] == ["key", "ssh-ed25519"]
     assert key.stat().st_mode & 0o777 == 0o600
-    assert key.read_bytes() not in done.stdout + done.stderr
-    assert Path(f"{key}.pub").read_text().split()[1] == done.stdout.decode().split()[2]
+    assert key.read_bytes() not in result.stdout + result.stderr
+    assert Path(f"{key}.pub").read_text().split()[1] == result.stdout.decode().split()[2]
 
 
-def test_a_second_signal_does_not_cut_its_leaving_off(host: FakeHost) -> None:
-    done = run(host, "start_transfer; stop_receiver() { kill -TERM $$; kill -PIPE $$; sleep 0.1; }; kill -TERM $$")
-    assert done.returncode == 1
-    assert left(host) == {"attempt", "snapshot.db.part.1"}
+def test_second_signal_does_not_interrupt_cleanup(host: FakeHost) -> None:
+    result = run(host, "start_transfer; stop_receiver() { kill -TERM $$; kill -PIPE $$; sleep 0.1; }; kill -TERM $$")
+    assert result.returncode == 1
+    assert run_files(host) == {"attempt", "snapshot.db.part.1"}
 
 
-def test_the_key_of_a_chain_under_way_goes_with_its_shell(host: FakeHost) -> None:
+def test_key_of_active_chain_is_deleted_when_its_shell_exits(host: FakeHost) -> None:
     run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
     assert run(host, "start_transfer; forget_key; ls $folder").stdout.decode().split() == [
         "key",
@@ -244,23 +248,23 @@ def test_the_key_of_a_chain_under_way_goes_with_its_shell(host: FakeHost) -> Non
     ]
     run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
     run(host, "forget_key")
-    assert left(host) == {"attempt", "snapshot.db.part.1"}
+    assert run_files(host) == {"attempt", "snapshot.db.part.1"}
 
 
-def test_one_that_nobody_listens_to_ends_with_all_that_it_has_begun(host: FakeHost) -> None:
+def test_receiver_with_closed_stdout_stops_all_its_processes(host: FakeHost) -> None:
     words = argv(host, "take")
     for _ in range(5):
-        (silent, held), (broken, listens_not) = os.pipe(), os.pipe()
-        os.close(broken)
-        with subprocess.Popen(words, stdin=silent, stdout=listens_not, stderr=subprocess.PIPE) as process:
-            for end in (silent, listens_not):
+        (idle_input, idle_writer), (closed_reader, broken_output) = os.pipe(), os.pipe()
+        os.close(closed_reader)
+        with subprocess.Popen(words, stdin=idle_input, stdout=broken_output, stderr=subprocess.PIPE) as process:
+            for end in (idle_input, broken_output):
                 os.close(end)
             process.communicate(timeout=30)  # waits for every process that still has the standard error
-        os.close(held)
-        assert left(host) - {"snapshot.db.receiver"} == {"attempt", "snapshot.db.part.1"}
+        os.close(idle_writer)
+        assert run_files(host) - {"snapshot.db.receiver"} == {"attempt", "snapshot.db.part.1"}
 
 
-def test_one_that_comes_late_makes_no_part_again(host: FakeHost) -> None:
-    done = run(host, "take", gzip.compress(CONTENT), part=host.folder / "snapshot.db.part.0")
-    assert done.returncode == 1
-    assert left(host) == {"attempt", "snapshot.db.part.1"}
+def test_late_receiver_does_not_recreate_partial_file(host: FakeHost) -> None:
+    result = run(host, "take", gzip.compress(CONTENT), part=host.folder / "snapshot.db.part.0")
+    assert result.returncode == 1
+    assert run_files(host) == {"attempt", "snapshot.db.part.1"}

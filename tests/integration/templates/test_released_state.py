@@ -1,4 +1,4 @@
-"""Today's probes read the run state and the schedule that each release has left on a master."""
+"""The current probes read the run state and the schedule that each release leaves on a master."""
 
 import json
 

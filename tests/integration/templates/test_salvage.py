@@ -1,4 +1,4 @@
-"""A snapshot from the data of a member that does not serve, with real etcd."""
+"""Salvaging a snapshot from the data of a stopped member, with real etcd."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ ONE_SHELL = pytest.mark.parametrize("host", ["dash"], indirect=True)
 KEYS = 40
 
 
-def left_of(host: FakeHost, tools: Tools, *flags: str) -> int:
-    """Leave what one member of three holds after the others are gone for good. Return its last revision."""
+def write_survivor_data(host: FakeHost, tools: Tools, *flags: str) -> int:
+    """Write the data of the only survivor of three members, and return its last revision."""
     cluster = snapshots.members(MEMBER, "b", "c")
     survivor = cluster[0]
     with (
@@ -30,24 +30,24 @@ def left_of(host: FakeHost, tools: Tools, *flags: str) -> int:
         return int(snapshots.call(survivor, "maintenance/status", {})["header"]["revision"])
 
 
-def marks(folder: Path) -> dict[str, tuple[int, int, int, bytes]]:
+def fingerprints(directory: Path) -> dict[str, tuple[int, int, int, bytes]]:
     """Return inode, size, time of the last change and content of every file."""
-    files = sorted(path for path in folder.rglob("*") if path.is_file())
+    files = sorted(path for path in directory.rglob("*") if path.is_file())
     return {
-        str(path): (*((found := path.stat()).st_ino, found.st_size, found.st_mtime_ns), path.read_bytes())
+        str(path): (*((stat := path.stat()).st_ino, stat.st_size, stat.st_mtime_ns), path.read_bytes())
         for path in files
     }
 
 
 @pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
-def test_survivor_gives_every_acknowledged_write(host: FakeHost, version: str) -> None:
+def test_salvage_has_every_acknowledged_write(host: FakeHost, version: str) -> None:
     tools = snapshots.tools_of(version)
-    revision = left_of(host, tools)
-    before = marks(host.member)
-    ended = salvage(host, tools)
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    assert marks(host.member) == before
+    revision = write_survivor_data(host, tools)
+    before = fingerprints(host.member)
+    result = salvage(host, tools)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert fingerprints(host.member) == before
     assert verify_snapshot(host.folder / "safety.db", lambda _: None).damages == ()
     facts = open_snapshot(host.folder / "safety.db").facts
     assert (facts.revision, facts.live_keys, facts.hashed) == (revision, KEYS, True)
@@ -56,69 +56,69 @@ def test_survivor_gives_every_acknowledged_write(host: FakeHost, version: str) -
 
 
 @WITHOUT_APPLETS
-def test_log_in_a_folder_of_its_own(host: FakeHost) -> None:
+def test_separate_wal_directory_is_salvaged(host: FakeHost) -> None:
     wal = host.root / "wal"
-    revision = left_of(host, Tools(), f"--wal-dir={wal}")
-    ended = salvage(host, Tools(), wal)
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    revision = write_survivor_data(host, Tools(), f"--wal-dir={wal}")
+    result = salvage(host, Tools(), wal)
+    assert result.returncode == 0, result.stdout + result.stderr
     assert open_snapshot(host.folder / "safety.db").facts.revision == revision
 
 
 @ONE_SHELL
-def test_log_behind_a_link_is_copied_too(host: FakeHost) -> None:
-    """Otherwise the throw-away etcd writes to the original."""
-    revision = left_of(host, Tools())
+def test_symlinked_wal_is_copied(host: FakeHost) -> None:
+    """Otherwise the temporary etcd would write to the original."""
+    revision = write_survivor_data(host, Tools())
     (host.member / "wal").rename(host.root / "faster disk")
     (host.member / "wal").symlink_to(host.root / "faster disk")
-    before = marks(host.root / "faster disk")
-    ended = salvage(host, Tools())
-    assert marks(host.root / "faster disk") == before
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    before = fingerprints(host.root / "faster disk")
+    result = salvage(host, Tools())
+    assert fingerprints(host.root / "faster disk") == before
+    assert result.returncode == 0, result.stdout + result.stderr
     assert open_snapshot(host.folder / "safety.db").facts.revision == revision
 
 
 @ONE_SHELL
 def test_data_that_etcd_cannot_open_leaves_nothing(host: FakeHost) -> None:
-    left_of(host, Tools())
+    write_survivor_data(host, Tools())
     (host.member / "snap/db").write_bytes(bytes(8192))
-    ended = salvage(host, Tools())
-    assert ended.returncode == 1
-    assert ended.stdout.splitlines()[-1].startswith(f"etcd cannot open a copy of {host.member}: ")
-    assert "invalid database" in ended.stdout.splitlines()[-1]
+    result = salvage(host, Tools())
+    assert result.returncode == 1
+    assert result.stdout.splitlines()[-1].startswith(f"etcd cannot open a copy of {host.member}: ")
+    assert "invalid database" in result.stdout.splitlines()[-1]
     assert {path.name for path in host.folder.iterdir()} == {"run"}
 
 
 @ONE_SHELL
-def test_program_that_others_can_change_does_not_run(host: FakeHost) -> None:
-    left_of(host, Tools())
+def test_binary_writable_by_others_does_not_run(host: FakeHost) -> None:
+    write_survivor_data(host, Tools())
     copy = host.root / "etcd"
     copy.write_bytes(Tools().etcd.read_bytes())
     copy.chmod(0o777)
-    ended = salvage(host, Tools(copy))
-    assert (ended.returncode, ended.stdout) == (1, f"others than root can change {copy}: it does not run as root\n")
+    result = salvage(host, Tools(copy))
+    assert (result.returncode, result.stdout) == (1, f"others than root can change {copy}: it does not run as root\n")
 
 
-def last_log(host):
+def last_wal(host):
     path = max((host.member / "wal").glob("*.wal"))
     return path, read_wal_end(path.name, [path.read_bytes()]).offset
 
 
 @ONE_SHELL
 def test_torn_last_record_is_dropped_as_etcd_does(host):
-    revision = left_of(host, Tools())
-    path, end = last_log(host)
+    revision = write_survivor_data(host, Tools())
+    path, end = last_wal(host)
     with path.open("r+b") as file:
         file.seek(end)
         file.write((4000).to_bytes(8, "little") + b"half a record")
-    ended = salvage(host, Tools())
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    result = salvage(host, Tools())
+    assert result.returncode == 0, result.stdout + result.stderr
     assert open_snapshot(host.folder / "safety.db").facts.revision == revision
 
 
 @ONE_SHELL
-def test_damaged_log_is_named_and_the_database_alone_gives_a_snapshot(host):
-    revision = left_of(host, Tools())
-    path, end = last_log(host)
+def test_damaged_wal_is_reported_and_database_alone_gives_snapshot(host):
+    revision = write_survivor_data(host, Tools())
+    path, end = last_wal(host)
     with path.open("r+b") as file:
         file.seek(end // 4)
         file.write(b"damage" * 4)

@@ -1,4 +1,4 @@
-"""The script of a scheduled backup, as its timer runs it: complete or none, never during a run; the newest stays."""
+"""The scheduled backup script is atomic, skips hosts that a run holds, and always keeps the newest backup."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.core.backups.catalog import FileFingerprint, ScheduledBackupMetadata
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from tests.integration.templates.host import FakeHost
-from tests.integration.templates.scheduled import backups, beside, run, script, told
+from tests.integration.templates.scheduled import backups, read_metadata, read_status, run, script
 from tests.support import builders, snapshots
 from tests.support.kubernetes_objects import object_bytes
 
@@ -40,60 +40,64 @@ ENCRYPTION = f"""resources:
 
 @pytest.fixture(scope="module")
 def snapshot(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("scheduled")
+    directory = tmp_path_factory.mktemp("scheduled")
     (member,) = snapshots.members("etcd0")
-    with snapshots.running(member, folder / "data"):
+    with snapshots.running(member, directory / "data"):
         snapshots.put(member, "/registry/pods/a", b"x")
-        return snapshots.save(member, folder / "snapshot.db")
+        return snapshots.save(member, directory / "snapshot.db")
 
 
-def test_a_backup_is_whole_private_and_told(host: FakeHost, snapshot: Path) -> None:
+def test_backup_is_complete_private_and_recorded(host: FakeHost, snapshot: Path) -> None:
     assert run(host, script(host, snapshot)) == 0
     (name,) = backups(host)
     path = host.root / "backups" / name
     assert path.read_bytes() == snapshot.read_bytes()
     assert path.stat().st_mode & 0o777 == 0o600
     assert path.parent.stat().st_mode & 0o777 == 0o700
-    assert told(host, ".good").split()[1:] == [str(path.stat().st_size), told(host, ".good").split()[2], path.stem]
-    assert told(host, ".last").split()[1] == "good"
+    assert read_status(host, ".good").split()[1:] == [
+        str(path.stat().st_size),
+        read_status(host, ".good").split()[2],
+        path.stem,
+    ]
+    assert read_status(host, ".last").split()[1] == "good"
     assert not (path.parent / ".work").exists()
 
 
 @contextlib.contextmanager
 def serving(host: FakeHost, api: ApiServerFacts) -> Iterator[tuple[dict[str, HostFacts], str]]:
-    """A master with a member that answers, and the id of its cluster."""
+    """Run the first master's member. Yield the facts of all masters and the cluster ID."""
     (member,) = snapshots.members("etcd0")
-    view = builders.masters()["master-1"]
-    assert view.member.config is not None
+    facts = builders.masters()["master-1"]
+    assert facts.member.config is not None
     etcd = replace(
-        view.member.config, peer_url=member.peer_url, address=member.peer_address, client_url=member.client_url
+        facts.member.config, peer_url=member.peer_url, address=member.peer_address, client_url=member.client_url
     )
     with snapshots.running(member, host.root / "etcd"):
         namespace = object_bytes("v1", "Namespace", "", "kube-system", UID)
         snapshots.put(member, "/registry/namespaces/kube-system", namespace)
         cluster_id = snapshots.request(member.peer_port, "GET", "/members").cluster_id
-        yield builders.masters() | {"master-1": builders.altered(view, config=etcd, api=api)}, cluster_id
+        yield builders.masters() | {"master-1": builders.altered(facts, config=etcd, api=api)}, cluster_id
 
 
-def test_beside_it_lies_what_a_backup_of_the_laptops_would_have(host: FakeHost, snapshot: Path) -> None:
-    """Except facts that need the snapshot's pages. The paths contain characters that break shells and JSON."""
+def test_metadata_matches_that_of_a_laptop_backup(host: FakeHost, snapshot: Path) -> None:
+    """Fields that need the snapshot's pages are omitted. The paths contain shell and JSON metacharacters."""
     config, key, absent = (host.root / name for name in ("encryption.yaml", """a 'key' "b" $(c).pub""", "absent"))
     config.write_text(ENCRYPTION)
     key.write_text("public\n")
     api = ApiServerFacts(client_ca=str(absent), service_account_keys=(str(key),), encryption=str(config))
-    with serving(host, api) as (views, cluster_id):
-        path = script(host, snapshot, views)
+    with serving(host, api) as (all_facts, cluster_id):
+        path = script(host, snapshot, all_facts)
         assert run(host, path) == 0
     (name,) = backups(host)
     taken_at = datetime.strptime(name, "prod-1-%Y%m%dt%H%M%Sz.db").strftime("%Y-%m-%dT%H:%M:%SZ")
-    assert beside(host) == ScheduledBackupMetadata(
+    assert read_metadata(host) == ScheduledBackupMetadata(
         cluster="prod-1",
         taken_at_utc=taken_at,
         host="master-1",
         member="etcd0",
         etcd_version="3.5.1",
         cluster_id=cluster_id,
-        shared_files={str(it): sha256(it.read_bytes()).hexdigest() for it in (key, config)},
+        shared_files={str(file): sha256(file.read_bytes()).hexdigest() for file in (key, config)},
         encryption_keys=("aescbc key2", "aescbc key1", "identity"),
         kube_system_uid=UID,
         snapshot=FileFingerprint(size_bytes=snapshot.stat().st_size, sha256=sha256(snapshot.read_bytes()).hexdigest()),
@@ -101,135 +105,140 @@ def test_beside_it_lies_what_a_backup_of_the_laptops_would_have(host: FakeHost, 
     assert SECRET not in path.read_text() + (host.root / "backups" / name).with_suffix(".json").read_text()
 
 
-def test_what_cannot_be_had_is_left_out(host: FakeHost, snapshot: Path) -> None:
-    """The member does not answer, and there is no API server's manifest."""
+def test_unavailable_metadata_is_omitted(host: FakeHost, snapshot: Path) -> None:
+    """The member is unreachable, and there is no API server manifest."""
     assert run(host, script(host, snapshot)) == 0
-    found = beside(host)
-    assert (found.etcd_version, found.cluster_id, found.shared_files, found.encryption_keys) == ("", "", {}, ())
-    assert found.snapshot.size_bytes == snapshot.stat().st_size
+    metadata = read_metadata(host)
+    assert (metadata.etcd_version, metadata.cluster_id, metadata.shared_files, metadata.encryption_keys) == (
+        "",
+        "",
+        {},
+        (),
+    )
+    assert metadata.snapshot.size_bytes == snapshot.stat().st_size
 
 
-def test_a_backup_without_a_quorum_says_so(host: FakeHost, snapshot: Path) -> None:
-    """A program in the place of curl answers as a member that has lost the others."""
+def test_metadata_records_lost_quorum(host: FakeHost, snapshot: Path) -> None:
+    """A curl stub responds like a member without a leader."""
     host.program("curl", """printf 'HTTP/1.0 503 No\\r\\n\\r\\n{"health":"false","reason":"RAFT NO LEADER"}'""")
     assert run(host, script(host, snapshot)) == 0
-    assert not beside(host).has_quorum
+    assert not read_metadata(host).has_quorum
 
 
-def test_a_backup_without_facts_is_a_backup(host: FakeHost, snapshot: Path) -> None:
+def test_backup_succeeds_without_metadata(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
     host.program("kublr", f'cp {snapshot} "$4"; mkdir {host.root}/backups/.facts')
     assert run(host, path) == 0
     assert len(backups(host)) == 1
     assert list((host.root / "backups").glob("*.json")) == []
-    assert told(host, ".last").split()[1] == "good"
+    assert read_status(host, ".last").split()[1] == "good"
 
 
-def test_a_folder_of_them_that_was_copied_is_one_of_good_backups(host: FakeHost, snapshot: Path) -> None:
+def test_backup_directory_lists_scheduled_backups_as_good(host: FakeHost, snapshot: Path) -> None:
     assert run(host, script(host, snapshot)) == 0
-    found = asyncio.run(BackupDirectory(host.root / "backups").list_backups("prod-1"))
-    assert [it.good for it in found] == [True]
-    assert [f"{it.name}.db" for it in found] == backups(host)
+    stored = asyncio.run(BackupDirectory(host.root / "backups").list_backups("prod-1"))
+    assert [backup.good for backup in stored] == [True]
+    assert [f"{backup.name}.db" for backup in stored] == backups(host)
 
 
-def test_a_damaged_one_is_none(host: FakeHost, snapshot: Path, tmp_path: Path) -> None:
+def test_damaged_snapshot_is_discarded(host: FakeHost, snapshot: Path, tmp_path: Path) -> None:
     damaged = tmp_path / "damaged.db"
     damaged.write_bytes(snapshot.read_bytes()[:-40] + bytes(40))
     assert run(host, script(host, damaged)) == 1
     assert backups(host) == []
     assert list((host.root / "backups").glob("*.json")) == []
-    assert "failed the safety snapshot is damaged" in told(host, ".last")
-    assert told(host, ".good") == ""
+    assert "failed the safety snapshot is damaged" in read_status(host, ".last")
+    assert read_status(host, ".good") == ""
 
 
 @pytest.mark.parametrize("name", ["claim", "hold"])
-def test_none_is_taken_while_a_run_holds_the_host(host: FakeHost, snapshot: Path, name: str) -> None:
+def test_backup_is_skipped_while_run_holds_host(host: FakeHost, snapshot: Path, name: str) -> None:
     (host.state / name).write_text("x")
     assert run(host, script(host, snapshot)) == 0
     assert backups(host) == []
-    assert "skipped" in told(host, ".last")
+    assert "skipped" in read_status(host, ".last")
 
 
-def test_too_many_and_too_old_ones_go_and_other_files_stay(host: FakeHost, snapshot: Path) -> None:
-    folder = host.root / "backups"
-    folder.mkdir()
+def test_retention_removes_excess_and_old_backups_only(host: FakeHost, snapshot: Path) -> None:
+    directory = host.root / "backups"
+    directory.mkdir()
     old = ["prod-1-20200101t000000z.db", "prod-1-20210101t000000z.db", "prod-1-20220101t000000z.db"]
     others = ("prod-10-20200101t000000z.db", "prod-10-20200101t000000z.json", "mine.db", "mine.json")
     for name in (*old, *(name.replace(".db", ".json") for name in old[:2]), *others):
-        (folder / name).write_text("x")
+        (directory / name).write_text("x")
     assert run(host, script(host, snapshot, keep=3)) == 0
-    assert not (folder / old[0]).with_suffix(".json").exists()
-    assert (folder / old[1]).with_suffix(".json").exists()
+    assert not (directory / old[0]).with_suffix(".json").exists()
+    assert (directory / old[1]).with_suffix(".json").exists()
     kept = backups(host)
     assert {"prod-10-20200101t000000z.db", "mine.db", *old[1:]} <= set(kept)
     assert old[0] not in kept
     assert len(kept) == 5
     assert run(host, script(host, snapshot, keep_days=30)) == 0
     assert not set(old) & set(backups(host))
-    assert set(others) <= {path.name for path in folder.iterdir()}
-    assert sorted(path.stem for path in folder.glob("*.json")) == sorted(Path(name).stem for name in backups(host))
+    assert set(others) <= {path.name for path in directory.iterdir()}
+    assert sorted(path.stem for path in directory.glob("*.json")) == sorted(Path(name).stem for name in backups(host))
 
 
-def test_backups_of_an_empty_cluster_push_out_none_of_the_real_one(host: FakeHost, snapshot: Path) -> None:
-    """The data disk was not mounted, and etcd began a new cluster. Of one backup nobody knows whose it is."""
-    folder = host.root / "backups"
-    folder.mkdir()
+def test_backups_of_empty_cluster_do_not_evict_those_of_real_cluster(host: FakeHost, snapshot: Path) -> None:
+    """The data disk was not mounted, so etcd started a new cluster. One backup has no known cluster."""
+    directory = host.root / "backups"
+    directory.mkdir()
     for day, uid in enumerate(("the real one", "the real one", "", UID, UID), 1):
-        (folder / f"prod-1-2020010{day}t000000z.db").write_text("x")
-        (folder / f"prod-1-2020010{day}t000000z.json").write_text(f'{{"kube_system_uid":"{uid}"}}')
-    with serving(host, ApiServerFacts()) as (views, _):
-        assert run(host, script(host, snapshot, views, keep=1)) == 0
+        (directory / f"prod-1-2020010{day}t000000z.db").write_text("x")
+        (directory / f"prod-1-2020010{day}t000000z.json").write_text(f'{{"kube_system_uid":"{uid}"}}')
+    with serving(host, ApiServerFacts()) as (all_facts, _):
+        assert run(host, script(host, snapshot, all_facts, keep=1)) == 0
     assert [name[7:15] for name in backups(host)[:-1]] == ["20200101", "20200102"]
 
 
 def test_clock_that_is_a_year_ahead_removes_no_backup(host: FakeHost, snapshot: Path) -> None:
-    folder = host.root / "backups"
-    folder.mkdir()
+    directory = host.root / "backups"
+    directory.mkdir()
     written_s = int(time.time()) - 366 * 86400
     for day in range(3):
-        path = folder / f"prod-1-2020010{day + 1}t000000z.db"
+        path = directory / f"prod-1-2020010{day + 1}t000000z.db"
         path.write_text("x")
         os.utime(path, (written_s + day * 86400,) * 2)
-    for made in (1, 2):
+    for count in (1, 2):
         assert run(host, script(host, snapshot, keep_days=30)) == 0
-        assert len(backups(host)) == 3 + made
-        yesterday = time.gmtime(time.time() - 86400)  # a name has seconds: two runs could have the same
-        (folder / backups(host)[-1]).rename(folder / time.strftime("prod-1-%Y%m%dt%H%M%Sz.db", yesterday))
+        assert len(backups(host)) == 3 + count
+        yesterday = time.gmtime(time.time() - 86400)  # two runs within a second would get the same name
+        (directory / backups(host)[-1]).rename(directory / time.strftime("prod-1-%Y%m%dt%H%M%Sz.db", yesterday))
 
 
-def test_the_last_one_stays_whatever_its_age(host: FakeHost, snapshot: Path) -> None:
+def test_last_backup_is_kept_regardless_of_age(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot, keep=1, keep_days=1)
     assert run(host, path) == 0
     assert len(backups(host)) == 1
-    assert beside(host).snapshot.size_bytes == snapshot.stat().st_size
+    assert read_metadata(host).snapshot.size_bytes == snapshot.stat().st_size
 
 
-def test_the_one_just_made_stays_though_a_clock_was_set_back(host: FakeHost, snapshot: Path) -> None:
-    folder = host.root / "backups"
-    folder.mkdir()
-    (folder / "prod-1-20990101t000000z.db").write_text("x")
+def test_new_backup_is_kept_after_clock_was_set_back(host: FakeHost, snapshot: Path) -> None:
+    directory = host.root / "backups"
+    directory.mkdir()
+    (directory / "prod-1-20990101t000000z.db").write_text("x")
     assert run(host, script(host, snapshot, keep=1)) == 0
-    assert f"{told(host, '.good').split()[3]}.db" in backups(host)
+    assert f"{read_status(host, '.good').split()[3]}.db" in backups(host)
 
 
-def test_backups_from_the_future_push_out_none(host: FakeHost, snapshot: Path) -> None:
-    folder = host.root / "backups"
-    folder.mkdir()
+def test_future_dated_backups_evict_nothing(host: FakeHost, snapshot: Path) -> None:
+    directory = host.root / "backups"
+    directory.mkdir()
     for year in (2020, 2098, 2099):
-        (folder / f"prod-1-{year}0101t000000z.db").write_text("x")
+        (directory / f"prod-1-{year}0101t000000z.db").write_text("x")
     assert run(host, script(host, snapshot, keep=2)) == 0
     assert len(backups(host)) == 4
 
 
-def test_a_run_that_comes_in_between_makes_it_none(host: FakeHost, snapshot: Path) -> None:
+def test_backup_is_discarded_if_run_claims_host_meanwhile(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
     host.program("kublr", f'cp {snapshot} "$4"; touch {host.state}/claim')
     assert run(host, path) == 0
     assert backups(host) == []
-    assert "skipped" in told(host, ".last")
+    assert "skipped" in read_status(host, ".last")
 
 
-def test_only_what_is_ours_is_removed(host: FakeHost, snapshot: Path) -> None:
+def test_only_own_files_are_removed(host: FakeHost, snapshot: Path) -> None:
     mine, theirs = script(host, snapshot), host.root / "other.timer"
     theirs.write_text("[Timer]\n")
     host.program("systemctl", "exit 0")
@@ -239,10 +248,10 @@ def test_only_what_is_ours_is_removed(host: FakeHost, snapshot: Path) -> None:
     assert not mine.exists()
 
 
-def test_two_at_once_are_one(host: FakeHost, snapshot: Path) -> None:
+def test_concurrent_runs_take_one_backup(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
     host.program("kublr", f'sleep 1; cp {snapshot} "$4"')
     running = [subprocess.Popen((*host.shell, str(path)), stdout=subprocess.PIPE) for _ in range(2)]
-    said = [process.communicate(timeout=30)[0].decode() for process in running]
-    assert sorted("another" in text for text in said) == [False, True]
+    outputs = [process.communicate(timeout=30)[0].decode() for process in running]
+    assert sorted("another" in text for text in outputs) == [False, True]
     assert len(backups(host)) == 1

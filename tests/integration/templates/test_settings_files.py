@@ -1,4 +1,4 @@
-"""Probes of files that decide what runs: kubelet's configuration, etcd's in a pod, and the encryption configuration."""
+"""Probes of the kubelet configuration, an etcd pod's configuration and the encryption configuration."""
 
 import json
 
@@ -19,18 +19,18 @@ ENCRYPTION = {
         {"resources": ["*.*"], "providers": [{"kms": {"name": "vault", "endpoint": "unix:///a"}}, {"identity": {}}]},
     ],
 }
-FORMS = (yaml.safe_dump, json.dumps, lambda it: yaml.safe_dump(it, sort_keys=False).replace("\n", "\r\n"))
+SERIALIZERS = (yaml.safe_dump, json.dumps, lambda config: yaml.safe_dump(config, sort_keys=False).replace("\n", "\r\n"))
 
 
 def test_encryption_rules_are_read_without_their_keys(host):
-    seen = []
-    for form in FORMS:
-        (host.root / "encryption").write_text(form(ENCRYPTION))
+    parsed = []
+    for serialize in SERIALIZERS:
+        (host.root / "encryption").write_text(serialize(ENCRYPTION))
         facts = host.facts("observe/needs.sh", needs="", encryption=host.root / "encryption", shared=())
         assert SECRET[:8] not in str(facts)
-        seen.append(parse_rules(facts["encryption_rules"]))
-    first, second = seen[0]
-    assert seen == [seen[0]] * len(FORMS)
+        parsed.append(parse_rules(facts["encryption_rules"]))
+    first, second = parsed[0]
+    assert parsed == [parsed[0]] * len(SERIALIZERS)
     assert (first.resources, list(first.keys)) == (("secrets", "*.example.com"), ["aescbc a", "aescbc b"])
     assert len(set(first.keys.values())) == 2
     assert (second.resources, dict(second.keys)) == (("*.*",), {"kms vault": "", "identity": ""})
@@ -53,7 +53,7 @@ def test_configuration_of_an_etcd_pod_is_found_behind_its_mount(host):
     ("text", "path"),
     [("staticPodPath: /etc/other # old\n", "/etc/other"), ('{"staticPodPath":"/m/"}', None), ("kind: x\n", "")],
 )
-def test_static_pod_path_is_reported_if_it_is_another(host, text, path):
+def test_static_pod_path_is_reported_if_it_differs(host, text, path):
     (host.root / "config").write_text(text)
     host.program("systemctl", f"echo 'ExecStart=kubelet --config={host.root}/config'")
     host.program("grep", 'case "$*" in *"/comm"*) exit 1 ;; esac; exec /bin/grep "$@"')  # this machine's own kubelet

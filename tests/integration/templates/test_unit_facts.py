@@ -1,4 +1,4 @@
-"""etcd as a unit, as the look at a host finds it: kubespray's wrapper around `docker run`."""
+"""The host query detects etcd in a systemd unit, including kubespray's wrapper around `docker run`."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from tests.integration.templates.host import FakeHost
 from tests.unit.distros.kubespray_host import ENV, WRAPPER, unit
 
 
-@pytest.mark.parametrize("text", [WRAPPER, "\x7fELF\x02\x01"], ids=["script", "program"])
-def test_program_of_unit_is_script_or_not(host: FakeHost, text: str) -> None:
+@pytest.mark.parametrize("text", [WRAPPER, "\x7fELF\x02\x01"], ids=["script", "binary"])
+def test_unit_may_run_wrapper_script_or_binary(host: FakeHost, text: str) -> None:
     (host.root / "etcd.env").write_text(ENV)
     (host.root / "etcd").write_text(text.replace("/etc/etcd.env", f"{host.root}/etcd.env"))
     properties = unit(f"{host.root}/etcd").replace("/etc/etcd.env", f"{host.root}/etcd.env")
@@ -26,10 +26,10 @@ esac""",
     )
     paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
     declared = Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
-    look = KUBEADM.host_query(declared)
-    view = KUBEADM.read_host(declared, host.facts(look.file, **look.values), 0.0)
-    assert view.faults == ()
-    etcd = view.member.config
+    query = KUBEADM.host_query(declared)
+    facts = KUBEADM.read_host(declared, host.facts(query.file, **query.values), 0.0)
+    assert facts.faults == ()
+    etcd = facts.member.config
     assert etcd is not None
     data = "/srv/etcd" if text == WRAPPER else "/var/lib/etcd"
     assert (etcd.member, etcd.data, bool(etcd.program)) == ("etcd1", data, text != WRAPPER)

@@ -1,4 +1,4 @@
-"""What a scheduler or a worker sends is text, never an object that this program loads."""
+"""Objects pickled by a scheduler or a worker are never loaded."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from orchestrator.adapters.fleet.dask_workers import EventlessClient, restrict_u
 
 
 class Trap:
-    """Whoever loads it makes a folder."""
+    """An object that creates a directory when it is unpickled."""
 
     def __reduce__(self) -> tuple[Callable[[str], None], tuple[str]]:
         return os.mkdir, ("sprung",)

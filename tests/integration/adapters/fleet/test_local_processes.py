@@ -54,7 +54,7 @@ async def test_killed_process_is_reported_and_replaced() -> None:
     async with LocalProcesses(pid_or_crash) as processes:
         first = await processes.run_task("one", TIMEOUT_S)
         assert await processes.run_task("two", TIMEOUT_S) == first
-        with pytest.raises(TaskLostError, match="without an answer"):
+        with pytest.raises(TaskLostError, match="without a result"):
             await processes.run_task("crash", TIMEOUT_S)
         assert await processes.run_task("three", TIMEOUT_S) != first
 

@@ -68,7 +68,7 @@ def test_hard_link_becomes_copy(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("kind", [tarfile.CHRTYPE, tarfile.BLKTYPE, tarfile.FIFOTYPE])
 def test_device_is_refused(kind: bytes) -> None:
-    with pytest.raises(ValueError, match="neither a file nor a folder nor a link"):
+    with pytest.raises(ValueError, match="not a regular file, a directory or a link"):
         read_host_archive(single_entry_archive("etc/kubernetes/disk", kind))
 
 

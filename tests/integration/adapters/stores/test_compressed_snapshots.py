@@ -102,10 +102,10 @@ def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
         (gzip.compress(SNAPSHOT)[:-100], "cannot be unpacked"),
         (zstd.compress(SNAPSHOT)[:-200], "cannot be unpacked"),
         (make_zip(a=SNAPSHOT)[:-300], "cannot be unpacked"),
-        (make_zip(**{"a/../../b": SNAPSHOT}), "cannot be unpacked: the path 'a/../../b' in it leads out of it"),
+        (make_zip(**{"a/../../b": SNAPSHOT}), "cannot be unpacked: the path 'a/../../b' points outside the archive"),
         (with_password(make_zip(a=SNAPSHOT)), "cannot be unpacked: .*password"),
-        (reduce(lambda data, _: gzip.compress(data), range(9), SNAPSHOT), "cannot be unpacked: it is packed more than"),
-        (archive_with_long_name(), "cannot be unpacked: a name in it, or its list of files, is too long"),
+        (reduce(lambda data, _: gzip.compress(data), range(9), SNAPSHOT), "cannot be unpacked: it has more than"),
+        (archive_with_long_name(), "cannot be unpacked: a file name or the file list is too long"),
     ],
     ids=["two", "none", "gzip", "zstd", "zip", "out", "password", "layers", "memory"],
 )

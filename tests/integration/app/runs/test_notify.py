@@ -112,7 +112,7 @@ async def test_failing_address_is_reported_without_its_password(
     )
     assert [note.partition(" was not told: ")[2] for note in notes] == [
         "Not Found",
-        "apprise does not know such an address",
+        "apprise does not support this address",
         "[Errno 111] Connection refused",
     ]
     assert "s3cret" not in "".join(notes)

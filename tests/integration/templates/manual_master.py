@@ -1,4 +1,4 @@
-"""One master's path through the manual strategy's phases, with the arguments that the planner gives."""
+"""Run the manual strategy's scripts on one master, with the arguments that the planner would pass."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from tests.integration.templates.host import RUN, Ended, FakeHost, client_values
+from tests.integration.templates.host import RUN, FakeHost, ScriptResult, client_values
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools
 
 TOKEN = f"kr-{RUN}"
-OURS = Tools()
+INSTALLED_TOOLS = Tools()
 UNDO = "20261122t040000z-ffff"
 
 
-class Way:
-    """The master's acts and looks. With ``wal``, its log has a separate folder."""
+class ManualMaster:
+    """One master's actions and queries. With ``wal``, the member has a separate WAL directory."""
 
     def __init__(self, host: FakeHost, snapshot: Path, *, wal: Path | None = None) -> None:
         self.host, self.wal = host, wal
@@ -31,7 +31,7 @@ class Way:
 
     @property
     def wals(self) -> tuple[Path, ...]:
-        """The paths of the separate log: the log, its kept copy, and its staged copy; empty without such a log."""
+        """The separate WAL directory, its kept copy and its staged copy; empty without a separate WAL."""
         return (self.wal, self.wal / f".kr-{RUN}", self.wal / f".kr-{RUN}.staged") if self.wal else ()
 
     @property
@@ -46,10 +46,10 @@ class Way:
     def _wals(self) -> dict[str, object]:
         return {"wal": self.wal or "", "kept_wal": self.kept_wal, "staged_wal": self.staged_wal}
 
-    def bring_tool(self, tools: Tools = OURS) -> None:
+    def install_tool(self, tools: Tools = INSTALLED_TOOLS) -> None:
         self.tool.write_bytes(tools.status.read_bytes())
 
-    def restore(self, live: Member | None = None, owner: str = "", bump: int = 0) -> Ended:
+    def restore(self, live: Member | None = None, owner: str = "", bump: int = 0) -> ScriptResult:
         cluster = f"etcd0={self.member.peer_url},etcd1=http://10.0.0.2:2380"
         owner = owner or f"{os.getuid()}:{os.getgid()} 700 ?"
         return self.host.act(
@@ -68,22 +68,22 @@ class Way:
         )
 
     def is_staged(self) -> bool:
-        sum_ = hashlib.sha256(self.snapshot.read_bytes()).hexdigest()
-        look = self.host.look(
+        digest = hashlib.sha256(self.snapshot.read_bytes()).hexdigest()
+        result = self.host.look(
             "stage/is_staged.sh",
             path=self.snapshot,
-            sha256=sum_,
+            sha256=digest,
             state=self.host.state,
             run=RUN,
             staged=self.staged,
             staged_wal=self.staged_wal,
         )
-        return look.returncode == 0
+        return result.returncode == 0
 
-    def aside(self) -> Ended:
+    def aside(self) -> ScriptResult:
         return self.host.act("keep/aside.sh", member=self.host.member, kept=self.kept, **self._wals)
 
-    def place(self) -> Ended:
+    def place(self) -> ScriptResult:
         return self.host.act(
             "commit/place.sh",
             staged=self.staged,
@@ -93,7 +93,7 @@ class Way:
         )
 
     def is_placed(self) -> bool:
-        look = self.host.look(
+        result = self.host.look(
             "commit/is_placed.sh",
             state=self.host.state,
             run=RUN,
@@ -101,10 +101,10 @@ class Way:
             wal=self.wal or "",
             lifts=self.host.steps("start.lift"),
         )
-        return look.returncode == 0
+        return result.returncode == 0
 
-    def unplace(self) -> Ended:
-        """Undo the place step as the undo's run does, on a host that the run holds."""
+    def unplace(self) -> ScriptResult:
+        """Undo the place step within the undo run, on a host that the original run holds."""
         undo = FakeHost(self.host.root, self.host.shell, UNDO, environment=self.host.environment).prepare()
         return undo.act(
             "commit/unplace.sh", member=self.host.member, kept=self.kept, undone=RUN, staged=self.staged, **self._wals
@@ -122,11 +122,11 @@ class Way:
         values = {"state": self.host.state, "run": RUN, "kept": self.kept, "kept_wal": self.kept_wal}
         return self.host.look("keep/is_unchanged.sh", **values).returncode == 0
 
-    def swap(self) -> Ended:
+    def swap(self) -> ScriptResult:
         """Swap the data as a rollback does, after the start; the rollback holds the host."""
         self.host.hold(UNDO)
-        back = replace(self.host, run=UNDO).prepare()
-        return back.act(
+        undo = replace(self.host, run=UNDO).prepare()
+        return undo.act(
             "commit/swap.sh",
             data=self.host.member.parent,
             member=self.host.member,
@@ -138,9 +138,9 @@ class Way:
             aside_wal=self.wal / f".kr-{UNDO}" if self.wal else "",
         )
 
-    def done(self) -> None:
+    def run_until_start(self) -> None:
         """Run every phase up to the start."""
-        self.bring_tool()
-        for act in (self.restore, self.aside, self.place):
-            ended = act()
-            assert ended.returncode == 0, ended.stdout + ended.stderr
+        self.install_tool()
+        for action in (self.restore, self.aside, self.place):
+            result = action()
+            assert result.returncode == 0, result.stdout + result.stderr

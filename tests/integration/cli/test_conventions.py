@@ -1,4 +1,4 @@
-"""Habits from other tools, and the debug log."""
+"""Conventions that users know from other tools, and the debug log."""
 
 import json
 import os
@@ -15,27 +15,27 @@ def run(*words):
     return subprocess.run(argv, capture_output=True, text=True, env=os.environ | {"COLUMNS": "80"}, timeout=120)
 
 
-def test_failure_names_a_private_log_without_the_secrets_that_were_typed():
-    ended = run("snapshot", "verify", "sftp://ops:hunter2@127.0.0.1/a.db?signature=hunter2", "--json")
-    log = Path(json.loads(ended.stdout)["log"])
-    assert f"log: {log}\n" in ended.stderr
+def test_failure_names_private_log_without_secrets_from_arguments():
+    result = run("snapshot", "verify", "sftp://ops:hunter2@127.0.0.1/a.db?signature=hunter2", "--json")
+    log = Path(json.loads(result.stdout)["log"])
+    assert f"log: {log}\n" in result.stderr
     assert ("snapshot verify" in log.read_text(), "hunter2" in log.read_text()) == (True, False)
     assert log.stat().st_mode & 0o777 == 0o600
 
 
-def test_only_commands_that_change_nothing_are_suggested():
+def test_only_read_only_commands_are_suggested():
     assert "Did you mean `orchestrator status`?" in run("stauts").stderr
     assert "Did you mean" not in run("finsh").stderr
 
 
-def test_no_summary_is_cut_at_80_columns():
+def test_no_summary_is_truncated_at_80_columns():
     for group in ((), ("snapshot",), ("backup",)):
         assert not re.search(r"\w\.\.\.$", run(*group, "--help").stdout, re.MULTILINE)
 
 
-def test_words_of_kubectl_and_etcdutl(tmp_path):
+def test_kubectl_and_etcdutl_spellings_are_accepted(tmp_path):
     file = snapshots.make_snapshot(tmp_path, keys=3, value_bytes=20)
-    listed = json.loads(run("snapshot", "ls", file, "configmap", "object-0000001", "-A", "--json").stdout)
-    assert [entry["name"] for entry in listed["objects"]] == ["object-0000001"]
+    listing = json.loads(run("snapshot", "ls", file, "configmap", "object-0000001", "-A", "--json").stdout)
+    assert [entry["name"] for entry in listing["objects"]] == ["object-0000001"]
     assert json.loads(run("snapshot", "status", file, "--json").stdout)["kind"] == "snapshot"
     assert run("version").stdout.startswith("orchestrator 0.")

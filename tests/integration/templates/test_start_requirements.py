@@ -1,4 +1,4 @@
-"""What the control plane needs when it starts again, looked for on this machine with real certificates."""
+"""Checking what the control plane needs to start again, on this machine and with real certificates."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ def certificate(path: Path, days: int) -> bytes:
 
 
 def with_runtime(host: FakeHost, *images: str) -> None:
-    """A containerd that has these images, and no other runtime."""
+    """Simulate containerd with these images as the only runtime."""
     host.program("systemctl", "echo inactive && echo active && echo inactive")
     host.program("ctr", "\n".join(f"echo {image}" for image in images) or ":")
 
 
-def test_certificates_of_files_and_kubeconfigs(host: FakeHost) -> None:
+def test_certificates_are_read_from_files_and_kubeconfigs(host: FakeHost) -> None:
     with_runtime(host)
     for name, days in (("fine.crt", 100), ("soon.crt", 20)):
         certificate(host.root / name, days)
@@ -45,41 +45,46 @@ def test_certificates_of_files_and_kubeconfigs(host: FakeHost) -> None:
     (host.root / "cut.crt").write_text("-----BEGIN CERTIFICATE-----\n")
     lines = [f"certificate {host.root}/{name}" for name in ("fine.crt", "soon.crt", "cut.crt", "absent.crt")]
     lines += [f"kubeconfig {host.root}/{name}" for name in ("inside.conf", "named.conf")]
-    found = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
-    states = {Path(it.path).name: it.state for it in found.certificates}
+    requirements = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
+    states = {Path(entry.path).name: entry.state for entry in requirements.certificates}
     assert states == {"fine.crt": "", "soon.crt": "soon", "cut.crt": "unread", "inside.conf": "soon", "named.conf": ""}
-    assert all(it.ends.endswith("GMT") for it in found.certificates if it.state != "unread")
+    assert all(entry.ends.endswith("GMT") for entry in requirements.certificates if entry.state != "unread")
 
 
-def test_servers_of_kubeconfigs(host: FakeHost) -> None:
+def test_servers_are_read_from_kubeconfigs(host: FakeHost) -> None:
     with_runtime(host)
     path = host.root / "scheduler.conf"
     path.write_text("clusters:\n- cluster:\n    server: https://10.0.0.1:6443\nusers:\n- user:\n    token: secret\n")
-    found = read_start_requirements(
+    requirements = read_start_requirements(
         host.facts("observe/needs.sh", needs=f"kubeconfig {path}\nkubeconfig {host.root}/absent")
     )
-    assert found.servers == ((str(path), "https://10.0.0.1:6443"),)
+    assert requirements.servers == ((str(path), "https://10.0.0.1:6443"),)
 
 
-def test_files_and_images(host: FakeHost) -> None:
+def test_missing_files_and_images_are_reported(host: FakeHost) -> None:
     with_runtime(host, "registry.k8s.io/etcd:3.5.1", "docker.io/library/own:1")
     images = ("registry.k8s.io/etcd:3.5.1", "own:1", "registry.k8s.io/gone:1")
     lines = [f"image {image} {qualified_image_name(image)}" for image in images]
     lines += [f"file {host.root}/state", f"file {host.root}/gone.yaml"]
-    found = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
-    assert (found.missing_files, found.missing_images) == ((f"{host.root}/gone.yaml",), ("registry.k8s.io/gone:1",))
-    host.program("ctr", "exit 1")  # it cannot say
+    requirements = read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines)))
+    assert (requirements.missing_files, requirements.missing_images) == (
+        (f"{host.root}/gone.yaml",),
+        ("registry.k8s.io/gone:1",),
+    )
+    host.program("ctr", "exit 1")  # the runtime cannot list its images
     assert read_start_requirements(host.facts("observe/needs.sh", needs="\n".join(lines))).missing_images == ()
 
 
-def test_hung_runtime_is_not_asked_for_images(host: FakeHost) -> None:
+def test_hung_runtime_is_not_queried_for_images(host: FakeHost) -> None:
     with_runtime(host)
-    found = read_start_requirements(host.facts("observe/needs.sh", needs="image own:1 own:1", hung="docker containerd"))
-    assert (found.missing_images, [call for call in host.calls if call.startswith("ctr")]) == ((), [])
+    requirements = read_start_requirements(
+        host.facts("observe/needs.sh", needs="image own:1 own:1", hung="docker containerd")
+    )
+    assert (requirements.missing_images, [call for call in host.calls if call.startswith("ctr")]) == ((), [])
 
 
 def test_image_is_not_missing_if_only_the_other_runtime_answers(host: FakeHost) -> None:
-    """Docker's containerd runs, too, and has none of its images."""
+    """Docker's containerd also runs, but has none of Docker's images."""
     with_runtime(host)
     host.program("systemctl", "echo active && echo active && echo inactive")
     host.program("docker", "exit 124")  # as if it had taken too long
@@ -90,7 +95,7 @@ def test_image_is_not_missing_if_only_the_other_runtime_answers(host: FakeHost) 
         )
 
 
-def test_each_is_named_with_who_needs_it() -> None:
+def test_findings_name_the_component_with_the_requirement() -> None:
     flags = (("tls-cert-file", "/pki/a.crt"), ("kubeconfig", "/etc/c.conf"), ("etcd-certfile", "/pki/old.crt"))
     pod = StaticPod("/m/a", ControlPlaneComponent.API_SERVER, images=("api:1",), flags=flags, files=("/etc/enc.yaml",))
     lines = format_requirements([pod, StaticPod("/m/b", None, images=("other:1",))]).splitlines()
@@ -102,25 +107,25 @@ def test_each_is_named_with_who_needs_it() -> None:
         "kubeconfig /etc/c.conf",
         "certificate /pki/old.crt",
     ]
-    shown = (
+    certificates = (
         "/etc/c.conf\tunread\t\t\n"
         "/pki/a.crt\tsoon\tJan 1 00:00:00 2027 GMT\t\n"
         "/pki/old.crt\texpired\tJan 1 00:00:00 2025 GMT\t"
     )
-    facts = {"missing_needs": "file /etc/enc.yaml\nimage api:1", "needed_certificates": shown}
-    view = HostFacts("m1", pods=(pod,), needs=read_start_requirements(facts))
-    found = list(check_start_requirements(Host(name="m1", role=Role.MASTER, address="10.0.0.1", node="m1"), view))
-    assert [(it.name, it.severity) for it in found] == [
+    facts = {"missing_needs": "file /etc/enc.yaml\nimage api:1", "needed_certificates": certificates}
+    master = HostFacts("m1", pods=(pod,), needs=read_start_requirements(facts))
+    findings = list(check_start_requirements(Host(name="m1", role=Role.MASTER, address="10.0.0.1", node="m1"), master))
+    assert [(finding.name, finding.severity) for finding in findings] == [
         ("missing-file", Severity.BLOCK),
         ("missing-image", Severity.BLOCK),
         ("certificate-unread", Severity.BLOCK),
     ]
-    assert all("kube-apiserver" in it.what and it.remedy for it in found)
-    expired, soon = check_certificate_expiry({"m1": view})
+    assert all("kube-apiserver" in finding.what and finding.remedy for finding in findings)
+    expired, soon = check_certificate_expiry({"m1": master})
     assert ("/pki/old.crt (Jan 1 00:00:00 2025 GMT)" in expired.what, soon.severity) == (True, Severity.WARN)
 
 
-def test_names_under_which_containerd_has_an_image() -> None:
+def test_image_names_are_qualified_as_in_containerd() -> None:
     assert qualified_image_name("etcd") == "docker.io/library/etcd:latest"
     assert qualified_image_name("calico/node:v3") == "docker.io/calico/node:v3"
     assert qualified_image_name("localhost:5000/a") == "localhost:5000/a:latest"

@@ -1,4 +1,4 @@
-"""Why a part of the control plane has ended, from the logs that a host has."""
+"""Finding the log line that explains why a control plane component exited."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ FATAL = '2026-12-18T18:43:54Z stderr F {"level":"fatal","msg":"discovery failed"
 FAILED = '2026-12-18T18:43:54Z stderr F E1218 18:43:54.7 1 run.go:72] "command failed" err="no such file"'
 
 
-def last_words(host: FakeHost, part: str = "etcd") -> str:
-    """What a host says whose folder /var/log/pods is in its root."""
+def fatal_log_line(host: FakeHost, component: str = "etcd") -> str:
+    """Run the shell function with /var/log/pods redirected into the host's root."""
     text = LIBRARY.replace("/var/log/pods", str(host.root / "pods"))
-    argv = [*host.shell, "-c", f'{text}\nfatal_log_line {part} "{host.root}/started"']
+    argv = [*host.shell, "-c", f'{text}\nfatal_log_line {component} "{host.root}/started"']
     environment = {"PATH": f"{host.programs}:{os.environ['PATH']}"}
     return subprocess.run(argv, capture_output=True, text=True, check=True, env=environment).stdout
 
 
-def write_log(host: FakeHost, *lines: str, age_s: int = 0, part: str = "etcd") -> None:
-    log = host.root / f"pods/kube-system_{part}-m1_5f1c/{part}/3.log"
+def write_log(host: FakeHost, *lines: str, age_s: int = 0, component: str = "etcd") -> None:
+    log = host.root / f"pods/kube-system_{component}-m1_5f1c/{component}/3.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     log.write_text("".join(f"{line}\n" for line in lines))
-    began = (host.root / "started").stat().st_mtime
-    os.utime(log, (began + 5 - age_s, began + 5 - age_s))
+    started_at = (host.root / "started").stat().st_mtime
+    os.utime(log, (started_at + 5 - age_s, started_at + 5 - age_s))
 
 
 @pytest.fixture
@@ -40,24 +40,24 @@ def started(host: FakeHost) -> FakeHost:
 
 
 @WITHOUT_APPLETS
-def test_a_pods_last_fatal_line(started: FakeHost) -> None:
+def test_last_fatal_line_of_pod_is_printed(started: FakeHost) -> None:
     write_log(started, FATAL.replace("discovery", "first"), FATAL, '... stderr F {"level":"info","msg":"later"}')
-    assert last_words(started) == f"{FATAL}\n"
+    assert fatal_log_line(started) == f"{FATAL}\n"
     write_log(started, FAILED, part="kube-apiserver")
-    assert last_words(started, "kube-apiserver") == f"{FAILED}\n"
+    assert fatal_log_line(started, "kube-apiserver") == f"{FAILED}\n"
 
 
 @WITHOUT_APPLETS
-def test_what_was_written_before_the_start_does_not_count(started: FakeHost) -> None:
-    """Before a restore, members crash-loop: that is often why there is one."""
+def test_lines_from_before_start_are_ignored(started: FakeHost) -> None:
+    """Members often crash-loop before a restore."""
     write_log(started, FATAL, age_s=60)
-    assert last_words(started) == ""
+    assert fatal_log_line(started) == ""
 
 
 @WITHOUT_APPLETS
-def test_a_containers_and_a_units_log(started: FakeHost) -> None:
+def test_container_log_and_journal_are_searched(started: FakeHost) -> None:
     started.program("docker", f"case $1 in ps) echo 5f1c ;; logs) echo '{FATAL}' >&2 ;; esac")
-    assert last_words(started) == f"{FATAL}\n"
+    assert fatal_log_line(started) == f"{FATAL}\n"
     started.program("docker", "exit 1")
     started.program("journalctl", f"echo '{FATAL}'")
-    assert last_words(started) == f"{FATAL}\n"
+    assert fatal_log_line(started) == f"{FATAL}\n"

@@ -1,4 +1,4 @@
-"""The content of a member: the hosts' script reads a real etcd, and the product counts."""
+"""Evidence of a member's contents, collected by the host script from a real etcd."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ RENEWED = ("leases/kube-node-lease/alive", "masterleases/10.0.0.1")
 
 @pytest.fixture
 def member(tmp_path: Path) -> Iterator[Member]:
-    (one,) = snapshots.members("etcd0")
-    with snapshots.running(one, tmp_path / "data"):
-        yield one
+    (only,) = snapshots.members("etcd0")
+    with snapshots.running(only, tmp_path / "data"):
+        yield only
 
 
 @pytest.fixture
@@ -49,16 +49,18 @@ def snapshot(member: Member, tmp_path: Path) -> SnapshotFacts:
     return open_snapshot(snapshots.save(member, tmp_path / "snapshot.db")).facts
 
 
-def view_of(member: Member) -> tuple[HostFacts, EtcdConfig]:
-    view = masters(1, quorum=True)["master-1"]
-    assert view.member.config is not None
-    etcd = replace(view.member.config, client_url=member.client_url, peer_url=member.peer_url, address="127.0.0.1")
-    return altered(view, config=etcd), etcd
+def facts_of(member: Member) -> tuple[HostFacts, EtcdConfig]:
+    facts = masters(1, quorum=True)["master-1"]
+    assert facts.member.config is not None
+    etcd = replace(facts.member.config, client_url=member.client_url, peer_url=member.peer_url, address="127.0.0.1")
+    return altered(facts, config=etcd), etcd
 
 
-def held(host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof | None = None) -> MemberEvidence:
-    look = contents_query(view_of(member)[1], snapshot.revision)
-    fact = MasterFacts(
+def query_evidence(
+    host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof | None = None
+) -> MemberEvidence:
+    query = contents_query(facts_of(member)[1], snapshot.revision)
+    master = MasterFacts(
         host="master-1",
         member="etcd0",
         peer_url=member.peer_url,
@@ -69,52 +71,54 @@ def held(host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof |
         manifest_sha256="",
         units_sha256="",
     )
-    ids = predict_ids({"etcd0": (member.peer_url,)}, fact.token)
-    return read_member_evidence(fact, host.look(look.file, **look.values).stdout, restored_state(snapshot), ids, proof)
+    ids = predict_ids({"etcd0": (member.peer_url,)}, master.token)
+    return read_member_evidence(
+        master, host.look(query.file, **query.values).stdout, restored_state(snapshot), ids, proof
+    )
 
 
 def test_member_reports_content_at_revision_and_now(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     for number in range(3):
         snapshots.put(member, f"/registry/pods/new/{number}", b"x")
-    found = held(host, member, snapshot)
-    assert found.id == found.id_predicted != ""
-    assert (found.revision, found.compacted_revision) == (snapshot.revision + 3, -1)
-    assert (found.hash_kv, found.keys_then) == (snapshot.hash_kv, snapshot.live_keys)
-    assert found.keys_now == snapshot.live_keys + 3
-    assert found.alarms == ()
+    evidence = query_evidence(host, member, snapshot)
+    assert evidence.id == evidence.id_predicted != ""
+    assert (evidence.revision, evidence.compacted_revision) == (snapshot.revision + 3, -1)
+    assert (evidence.hash_kv, evidence.keys_then) == (snapshot.hash_kv, snapshot.live_keys)
+    assert evidence.keys_now == snapshot.live_keys + 3
+    assert evidence.alarms == ()
 
 
 def test_hash_comes_from_proof_after_compaction(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     snapshots.put(member, "/registry/pods/new/1", b"x")
     snapshots.compact(member, snapshot.revision + 1)
-    found = held(host, member, snapshot, Proof("1", 1, 7, members={"master-1": Proof("1", 1, 42)}))
-    assert (found.hash_kv, found.keys_then, found.compacted_revision) == (42, None, snapshot.revision + 1)
-    assert found.keys_now == snapshot.live_keys + 1
-    assert held(host, member, snapshot).hash_kv is None
+    evidence = query_evidence(host, member, snapshot, Proof("1", 1, 7, members={"master-1": Proof("1", 1, 42)}))
+    assert (evidence.hash_kv, evidence.keys_then, evidence.compacted_revision) == (42, None, snapshot.revision + 1)
+    assert evidence.keys_now == snapshot.live_keys + 1
+    assert query_evidence(host, member, snapshot).hash_kv is None
 
 
 def test_alarms_are_reported(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     snapshots.call(member, "maintenance/alarm", {"action": "ACTIVATE", "alarm": "NOSPACE"})
-    assert held(host, member, snapshot).alarms == ("NOSPACE",)
+    assert query_evidence(host, member, snapshot).alarms == ("NOSPACE",)
 
 
-def test_silent_member_reports_nothing(host: FakeHost, snapshot: SnapshotFacts) -> None:
-    (nobody,) = snapshots.members("nobody")
-    assert held(host, nobody, snapshot) == MemberEvidence(
-        host="master-1", member="etcd0", id_predicted=held(host, nobody, snapshot).id_predicted
+def test_unreachable_member_reports_nothing(host: FakeHost, snapshot: SnapshotFacts) -> None:
+    (stopped,) = snapshots.members("nobody")
+    assert query_evidence(host, stopped, snapshot) == MemberEvidence(
+        host="master-1", member="etcd0", id_predicted=query_evidence(host, stopped, snapshot).id_predicted
     )
 
 
 def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     for name in RENEWED:
         snapshots.put(member, f"/registry/{name}", b"renewed")
-    view, etcd = view_of(member)
-    look = key_page_query(view, FIRST_KEY, 0)
+    facts, etcd = facts_of(member)
+    query = key_page_query(facts, FIRST_KEY, 0)
     census = KeyCensus("/registry/", snapshot.revision)
-    for key, revision in read_key_page(host.look_bytes(look.file, **look.values)).keys:
+    for key, revision in read_key_page(host.look_bytes(query.file, **query.values)).keys:
         census.add(key, revision)
     stale = census.stale_objects("master-1", etcd)
-    assert [(it.kind.value, it.name) for it in stale] == [
+    assert [(entry.kind.value, entry.name) for entry in stale] == [
         ("node", "dead"),
         ("node", "without-lease"),
         ("API server", "10.0.0.9"),
