@@ -24,7 +24,7 @@ from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import started, wait_until
 
 _WITH_EMPTY_CLUSTER = f"""
-from orchestrator.adapters import kubectl
+from orchestrator.adapters.objects import kubectl
 from orchestrator.cli.main import main
 from {__name__} import EmptyCluster
 kubectl.Kubectl = EmptyCluster

@@ -533,7 +533,7 @@ async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: S
 async def test_circular_proxy_jump_is_reported(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("Host *\nProxyJump gate\n")
-    with pytest.raises(UsageError, match="circle"):
+    with pytest.raises(UsageError, match="form a cycle"):
         await connection_failure(host(sshd, config=str(config)))
 
 

@@ -384,7 +384,7 @@ async def test_interrupted_transfer_resends_little(site: RelaySite) -> None:
     assert source.read_bytes <= 1.15 * source.size_bytes  # includes bytes compressed ahead or lost in flight
 
 
-@pytest.mark.parametrize("site", [{"unanswered_s": 2}], ids=["impatient"], indirect=True)
+@pytest.mark.parametrize("site", [{"reconnect_s": 2}], ids=["impatient"], indirect=True)
 async def test_dead_host_in_the_middle_does_not_stop_others(site: RelaySite) -> None:
     path = write_sample_file(site.directory / "source", 30_000_000)
 

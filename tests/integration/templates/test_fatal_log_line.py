@@ -43,7 +43,7 @@ def started(host: FakeHost) -> FakeHost:
 def test_last_fatal_line_of_pod_is_printed(started: FakeHost) -> None:
     write_log(started, FATAL.replace("discovery", "first"), FATAL, '... stderr F {"level":"info","msg":"later"}')
     assert fatal_log_line(started) == f"{FATAL}\n"
-    write_log(started, FAILED, part="kube-apiserver")
+    write_log(started, FAILED, component="kube-apiserver")
     assert fatal_log_line(started, "kube-apiserver") == f"{FAILED}\n"
 
 

@@ -104,14 +104,14 @@ def test_compacted_revision_raises(host: FakeHost, member: Member) -> None:
 
 def test_stopped_member_raises(host: FakeHost) -> None:
     (stopped,) = snapshots.members("nobody")
-    with pytest.raises(ResponseError, match="no answer"):
+    with pytest.raises(ResponseError, match="no response"):
         query_page(host, facts_of(stopped))
 
 
 def test_damaged_response_raises() -> None:
     with pytest.raises(ResponseError, match="damaged"):
         read_key_page(b"\x1f\x8bxxxxxxxxxxxx")
-    with pytest.raises(ResponseError, match="no answer"):
+    with pytest.raises(ResponseError, match="no response"):
         read_key_page(b"")
 
 

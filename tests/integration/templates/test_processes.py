@@ -187,7 +187,7 @@ def test_process_that_ignores_signals_is_killed(isolated: FakeHost, start: Start
 def test_script_sends_first_signal_if_kubelet_is_down(isolated: FakeHost, start: Start, kubelet: str) -> None:
     isolated.program("systemctl", f"[ {kubelet} = active ]")
     process = start("kube-apiserver")
-    result = stop_processes(isolated, pod_supervisor_unit="kubelet.service")
+    result = stop_processes(isolated, ender="kubelet.service")
     assert (result.returncode, process.wait(20)) == (0, 0)
     reason = "did not end within 1 s" if kubelet == "active" else "is not ended by kubelet.service, which is down"
     assert result.stdout == f"kube-apiserver (pid {process.pid}) {reason}: SIGTERM\n"

@@ -99,7 +99,7 @@ async def test_upload_retries_failed_part(
 
 async def test_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
     s3.uploads = [Link(max_bytes=0, stalls=True)]
-    with pytest.raises(OrchestratorError, match=r"cannot keep s3://b/a\.db: the request timed out"):
+    with pytest.raises(OrchestratorError, match=r"cannot store s3://b/a\.db: the request timed out"):
         await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=0.2))
 
 

@@ -14,9 +14,9 @@ from tests.support.watching import started, wait_until
 
 HOLD_SPOOL_SCRIPT = """
 import sys, pathlib, time
-from orchestrator.adapters.stores.spool import passing_spool
-with passing_spool(pathlib.Path(sys.argv[1])) as spool:
-    spool.part("secret").write_text("all of it")
+from orchestrator.adapters.stores.spool import temporary_spool
+with temporary_spool(pathlib.Path(sys.argv[1])) as spool:
+    spool.part_path("secret").write_text("all of it")
     print("there", flush=True)
     time.sleep(60)
 """

@@ -110,7 +110,7 @@ async def test_failing_address_is_reported_without_its_password(
     notes = await notify_addresses(
         tmp_path, monkeypatch, f"http://{address}/gone nonsense://s3cret http://127.0.0.1:1/s3cret"
     )
-    assert [note.partition(" was not told: ")[2] for note in notes] == [
+    assert [note.partition(" was not notified: ")[2] for note in notes] == [
         "Not Found",
         "apprise does not support this address",
         "[Errno 111] Connection refused",
