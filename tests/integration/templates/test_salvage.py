@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ ONE_SHELL = pytest.mark.parametrize("host", ["dash"], indirect=True)
 KEYS = 40
 
 
-def write_survivor_data(host: FakeHost, tools: Tools, *flags: str) -> int:
+def write_survivor_data(host: FakeHost, tools: Tools, *flags: str, flush: bool = False) -> int:
     """Write the data of the only survivor of three members, and return its last revision."""
     cluster = snapshots.members(MEMBER, "b", "c")
     survivor = cluster[0]
@@ -27,6 +28,8 @@ def write_survivor_data(host: FakeHost, tools: Tools, *flags: str) -> int:
     ):
         for number in range(KEYS):
             snapshots.put(survivor, f"/registry/pods/{number}", b"x" * 100)
+        if flush:
+            time.sleep(0.5)  # etcd commits to its database every 100 ms, and is killed at the end of this block
         return int(snapshots.call(survivor, "maintenance/status", {})["header"]["revision"])
 
 
@@ -117,7 +120,7 @@ def test_torn_last_record_is_dropped_as_etcd_does(host):
 
 @ONE_SHELL
 def test_damaged_wal_is_reported_and_database_alone_gives_snapshot(host):
-    revision = write_survivor_data(host, Tools())
+    revision = write_survivor_data(host, Tools(), flush=True)
     path, end = last_wal(host)
     with path.open("r+b") as file:
         file.seek(end // 4)
