@@ -1,7 +1,8 @@
 """Preflight checks, which compare the inventory, the hosts' facts and the snapshot before anything changes.
 
-Each check yields findings. A blocker prevents a plan from being made. If a finding has ``can_override``, the operator
-can turn it into a warning with `--override NAME`.
+A host's facts are what read-only queries have observed on that host. Each check yields findings. A finding is a note, a
+warning or a blocker, and a blocker prevents a plan from being made. If a blocker has ``can_override``, the operator can
+turn it into a warning with `--override NAME`.
 """
 
 from __future__ import annotations

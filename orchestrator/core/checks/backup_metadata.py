@@ -16,7 +16,10 @@ from orchestrator.formats import FormatError
 def check_metadata(
     text: bytes, snapshot: SnapshotFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
 ) -> Iterator[Finding]:
-    """Compare the cluster with the metadata file next to the snapshot, or warn that the file cannot be used."""
+    """Compare the cluster with the backup's metadata, or warn that the metadata cannot be used.
+
+    ``text`` is the content of the metadata file next to the snapshot.
+    """
     try:
         metadata = read_backup_metadata(text)
     except FormatError as error:
@@ -34,9 +37,11 @@ def check_changes_since_backup(
 ) -> Iterator[Finding]:
     """Report how the cluster differs from the backup's metadata.
 
-    Metadata that describes another snapshot is ignored, because a copy may have been renamed. Shared files are compared
-    by checksum, not by path, because a file that was only moved has not changed. A master is skipped if the files of
-    its API server could not be read.
+    Metadata that describes another snapshot is ignored, because a backup file may have been renamed.
+
+    The shared files are those that must be equal on all masters: the API server's client CA, service account keys and
+    encryption configuration. They are compared by checksum, not by path, because a file that was only moved has not
+    changed. A host is skipped if its shared files could not be read.
     """
     if (metadata.snapshot.size_bytes, metadata.snapshot.sha256) != (snapshot.size_bytes, snapshot.sha256):
         what = "metadata file next to the snapshot ignored: it describes another file"

@@ -3,6 +3,9 @@
 Without a bump, the restored cluster reuses revisions that its clients have already seen. An informer that did not
 notice the outage then keeps deleted objects and misses new ones. Sources: etcd documentation, "Disaster recovery",
 "Restoring with revision bump"; kubernetes/kubernetes issue 107457.
+
+Only the manual strategy, which restores with etcd's own tool, can bump. In the aided strategy, the distribution's agent
+(Kublr's) restores the data, and that agent cannot bump.
 """
 
 from __future__ import annotations
@@ -26,7 +29,10 @@ AUTO_REVISIONS = 1_000_000_000
 """The bump that etcd's documentation recommends. No cluster writes this much between a backup and its restore."""
 
 MAX_PLAUSIBLE_REVISION = 10**15
-"""No real cluster reaches this revision. Higher reports are ignored, because a bump could overflow etcd's counter."""
+"""A revision that no real cluster reaches.
+
+A host's report of this revision or a higher one is ignored, because a bump past it could overflow etcd's counter.
+"""
 
 _ETCDUTL_REMEDY = "supply an etcdutl of 3.5.10, 3.6.0 or newer: --etcdutl FILE"
 
@@ -37,9 +43,10 @@ def bump_amount(
     """Return the number of revisions to add, or 0 if any master cannot bump: all members must end up equal.
 
     The same snapshot may already have been restored with a bump. The automatic amount therefore grows until the new
-    revision is at least half of AUTO_REVISIONS past the newest one that clients are known to have seen. The margin is
-    needed because a live cluster keeps writing until it is stopped, and because for a cluster that is down only the
-    previous bump is known, not the writes after it.
+    revision is at least half of AUTO_REVISIONS past the newest revision that clients are known to have seen.
+
+    That margin covers writes that are not known here. A live cluster keeps writing until it is stopped. A cluster that
+    is down shows only its previous bump, not the writes that followed.
     """
     policy = inventory.policies.bump_revision
     if policy == "off" or not _all_masters_can_bump(inventory, facts_by_host, method):
@@ -63,7 +70,10 @@ def stale_bump_reason(
 
 
 def newest_seen_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
-    """Return the newest revision that clients are known to have seen, from a live member or a previous run's bump."""
+    """Return the newest revision that clients are known to have seen.
+
+    The sources are the revisions of the running members and the bumps that previous restores recorded on the hosts.
+    """
     revisions = (
         revision for facts in facts_by_host.values() for revision in (facts.member.revision, facts.markers.bumped_to)
     )
@@ -99,7 +109,10 @@ def check_bump(
 def check_stale_watches(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> Iterator[Finding]:
-    """Warn if containers on workers would keep stale watches, because there is no bump and they are not restarted."""
+    """Warn if containers on workers would keep stale watches.
+
+    This happens if the revision is not bumped and the restart policy leaves those containers running.
+    """
     restart = inventory.policies.workers.restart
     restores_nothing = method.brings_tool and method.tool is None
     is_bumped = inventory.policies.bump_revision != "off" and _all_masters_can_bump(inventory, facts_by_host, method)

@@ -1,4 +1,7 @@
-"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses."""
+"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses.
+
+A master is "left out" if the operator has declared it lost with `--without`. The restore then runs without it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,11 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
 
 
 def missing_hook_finding(host: str, program: str) -> Finding:
-    """Return the blocker for a volumes hook that cannot be executed. ``host`` is empty for the laptop."""
+    """Return the blocker for a volumes hook that cannot be executed.
+
+    The hook is the operator's program that restores the persistent volumes. ``host`` is empty if the hook runs on the
+    operator's laptop.
+    """
     where = "on this host" if host else "on this laptop"
     return block(
         "volumes-hook",
@@ -37,8 +44,9 @@ def missing_hook_finding(host: str, program: str) -> Finding:
 def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterator[Finding]:
     """Block if the remaining masters cannot form a quorum of the restored cluster.
 
-    The vendor's agent keeps lost masters in its member list. The manual strategy lists only the remaining masters, so
-    one master is enough.
+    In the aided strategy, the distribution's agent restores the data and keeps the lost masters in the member list, so
+    a majority must remain. The manual strategy uses etcd's own tool and lists only the remaining masters, so one master
+    is enough.
     """
     remaining, lost = len(inventory.masters), len(inventory.left_out)
     if remaining and (remaining > lost or method.strategy == "manual"):
@@ -50,7 +58,7 @@ def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterato
 
 
 def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Block if a master that is left out of the restore is not really lost: its member runs or it still has data."""
+    """Block if a left-out master is not really lost, because its member runs or its disk still has etcd data."""
     for host in inventory.left_out:
         facts = facts_by_host.get(host.name)
         if facts and (facts.member.live or facts.volume.members_on_disk):
@@ -67,7 +75,7 @@ def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, Hos
 
 
 def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Block if the name in a master's peer URL resolves to another host, or if its address is ambiguous."""
+    """Block if the name in a master's peer URL resolves to another host, or if the master's address is ambiguous."""
     masters = {host.name: host for host in inventory.masters}
     for name, facts in facts_by_host.items():
         peer = url_host(facts.member.config.peer_url) if name in masters and facts.member.config else ""
@@ -92,7 +100,7 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
                 continue
             for other in master_by_peer_name.values():
                 if other != owner and peer_address(masters[other], facts_by_host[other]) in addresses:
-                    expected = set()  # it resolves to another master
+                    expected = set()  # the peer name resolves to another master
             if not expected & set(addresses):
                 yield block(
                     "peers",
@@ -103,7 +111,7 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
 
 
 def check_client_ports(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Warn about members that respond only on the peer port, because they do not reveal whether there is a quorum."""
+    """Warn about members that respond only on the peer port, which does not reveal whether there is a quorum."""
     for host, facts in masters:
         if facts.member.live and not facts.member.live.answers_clients:
             yield warn(

@@ -24,8 +24,12 @@ class Diagnosis:
 def diagnose(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], findings: Sequence[Finding], plan: NextStep | None
 ) -> Diagnosis:
-    """Diagnose the cluster. ``plan`` is the command that plans the restore, if a snapshot was named."""
+    """Return the state of the cluster and the least destructive next step.
+
+    ``plan`` is the command that plans the restore, or None if the operator named no snapshot.
+    """
     masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
+    # A claim marks a host as being in use by a run (a restore or a similar operation) that has not finished.
     if claim := next((facts.markers.claim for facts in masters.values() if facts.markers.claim), None):
         return Diagnosis(f"Run {claim.run} is open: continue or undo it first.", suggest_command("status", claim.run))
     unknown = [
@@ -64,6 +68,7 @@ def diagnose(
 def _diagnose_with_quorum(
     inventory: Inventory, masters: Mapping[str, HostFacts], findings: Sequence[Finding], plan: NextStep | None
 ) -> Diagnosis:
+    """Diagnose a cluster that has a quorum: look for differing data, then alarms, then members that are down."""
     differing = [finding for finding in findings if finding.name == "data-differs" and finding.checked]
     if differing and (divergent := differing[0].host):
         sentence = f"No restore is needed: only {divergent} holds different data, and can copy the others'."

@@ -22,20 +22,22 @@ def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostF
     """
     yield from _differing_keys(servers)
     if snapshot:
-        # Plans of older releases record only ``secret_keys``.
+        # ``stored_with`` names the encryption keys of each resource. Plans saved by older releases have only
+        # ``secret_keys``, which names the encryption keys of Secrets.
         stored_with = snapshot.stored_with or {"secrets": snapshot.secret_keys}
         for facts in servers.values():
             yield from _missing_keys(stored_with, facts)
 
 
 def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    holders: dict[str, dict[frozenset[str], list[str]]] = {}
+    """Block if the API servers have different encryption keys under the same key name."""
+    hosts_by_key: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, facts in servers.items():
         rules = facts.member.trust.encryption or ()
         for name in {name for rule in rules for name in rule.keys}:
             fingerprints = frozenset(rule.keys[name] for rule in rules if name in rule.keys)
-            holders.setdefault(name, {}).setdefault(fingerprints, []).append(host)
-    for name, groups in sorted(holders.items()):
+            hosts_by_key.setdefault(name, {}).setdefault(fingerprints, []).append(host)
+    for name, groups in sorted(hosts_by_key.items()):
         if len(groups) > 1:
             hosts = " | ".join(join_names(group) for group in groups.values())
             what = f"the API servers have different keys under the name {printable(name)}: {hosts}"
@@ -44,6 +46,10 @@ def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
 
 
 def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], facts: HostFacts) -> Iterator[Finding]:
+    """Block if this host's API server cannot read all of the snapshot's objects.
+
+    ``stored_with`` names the encryption keys that the snapshot uses for each resource.
+    """
     rules = facts.member.trust.encryption
     is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
     if rules is None and (facts.api.encryption or (is_encrypted and not facts.api.client_ca)):

@@ -33,9 +33,10 @@ def check_etcd_settings(host: Host, facts: HostFacts, snapshot: SnapshotFacts | 
 
 
 def check_proof_possible(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Block if the restored member could not be queried for the proof that it holds the snapshot's data.
+    """Block if the restore would be unable to query the restored member.
 
-    The API servers are started only after that proof.
+    A restore queries each member for proof that the member holds the snapshot's data. The API servers are started only
+    after that proof.
     """
     etcd, version = facts.member.config, split_version(facts.member.version)
     if version and (3, 0, 0) <= version < (3, 4, 4):  # CHANGELOG-3.4: /members/hashkv came with 3.4.4
@@ -96,7 +97,7 @@ def check_etcd_versions(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, H
 
 
 def _known_data_bug(version: tuple[int, int, int]) -> str:
-    """Describe the bug with which this etcd version can corrupt data, or return an empty string."""
+    """Describe a known bug that can corrupt data in this etcd version, or return an empty string if there is none."""
     minor, patch = version[:2], version[2]
     if minor == (3, 5) and patch <= 2:
         return "can lose writes on one member when it is killed (fixed in 3.5.3)"

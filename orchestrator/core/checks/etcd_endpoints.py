@@ -52,12 +52,13 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
 
 
 def _uses_other_ports(facts: HostFacts, member_ports: set[int]) -> bool:
+    """Return whether none of the API server's etcd URLs has a port on which a member serves clients."""
     used = url_ports(",".join(facts.api.etcd_servers))
     return bool(used and member_ports) and used.isdisjoint(member_ports)
 
 
 def _master_names_and_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> frozenset[str]:
-    """Return every name and address of the masters, including the masters that are left out."""
+    """Return every name and address of the masters, including the masters that were declared lost."""
     endpoints = {"localhost", "127.0.0.1", "::1"}
     for host in (*inventory.masters, *inventory.left_out):
         endpoints |= {host.address, host.name, host.node}
@@ -70,7 +71,10 @@ def _master_names_and_addresses(inventory: Inventory, facts_by_host: Mapping[str
 
 
 def _points_outside_cluster(url: str, facts: HostFacts, master_endpoints: frozenset[str]) -> bool:
-    """Return whether an etcd URL certainly points to no master. A name that does not resolve proves nothing."""
+    """Return whether an etcd URL is certain to point to a host that is not a master.
+
+    The result is False for a name that does not resolve, because such a name proves nothing.
+    """
     name = url_host(url)
     addresses = (name,) if is_address(name) else facts.machine.resolves.get(name, ())
     return name not in master_endpoints and bool(addresses) and not master_endpoints & set(addresses)

@@ -23,7 +23,8 @@ def check_foreign_clients(
 ) -> Iterator[Finding]:
     """Block if an API server outside the inventory is using this etcd.
 
-    Warn about other clients, and about API servers that have a lease but no connection: they may be running or gone.
+    Warn about any other client outside the inventory. Also warn about an unknown API server that has a lease in etcd or
+    in the snapshot but no connection to etcd, because that server may be either running or gone.
     """
     own_addresses = _inventory_addresses(inventory, facts_by_host)
     masters = {

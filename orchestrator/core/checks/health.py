@@ -10,7 +10,10 @@ from orchestrator.core.text import format_size, join_names, shell_line
 from orchestrator.etcd.members import HashKv, ResponseError
 
 MAX_AUTO_COMPARE_BYTES = 128 << 20
-"""Larger databases are hashed only on request: HashKV blocks writes, for up to 6.5 s at 452 MiB on a loaded machine."""
+"""The size of the largest database that is hashed without `--compare-data`.
+
+HashKV blocks writes while it runs, which took up to 6.5 s for 452 MiB on a loaded machine.
+"""
 
 
 def serving_masters(facts_by_host: Mapping[str, HostFacts]) -> dict[str, HostFacts]:
@@ -52,7 +55,10 @@ def check_live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Findin
 
 
 def check_split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Warn if the members form separate clusters, or seem to be a new cluster without the masters that have data."""
+    """Warn if the members form separate clusters.
+
+    Also warn if the serving members seem to be a new, empty cluster, while a master outside that cluster has data.
+    """
     members = {host: facts.member.live for host, facts in serving_masters(facts_by_host).items() if facts.member.live}
     clusters: dict[str, list[str]] = {}
     for host, member in members.items():
@@ -95,7 +101,10 @@ def common_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
 
 
 def skipped_comparison_finding(facts_by_host: Mapping[str, HostFacts], *, is_requested: bool) -> Finding | None:
-    """Return a finding that explains why the members' data will not be compared, or None if it can be compared."""
+    """Return a finding that explains why the members' data will not be compared, or None if it can be compared.
+
+    ``is_requested`` is true if the operator asked for the comparison with `--compare-data`.
+    """
     largest = max(facts.volume.database_bytes for facts in facts_by_host.values())
     if largest > MAX_AUTO_COMPARE_BYTES and not is_requested:
         what = f"whether the members hold the same data: hashing {format_size(largest)} blocks each member for seconds"

@@ -29,9 +29,14 @@ NEEDED_TOOLS = frozenset(
         "sha256sum",
     )
 ) | frozenset(("sleep", "stat", "sync", "systemctl", "tail", "timeout", "touch", "truncate"))
+"""The commands that must be on every host's PATH."""
 OLDEST_SUPPORTED_VERSIONS = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
-"""The versions in Red Hat 7 and Amazon Linux 2. A script that uses a newer option always has a fallback."""
+"""The oldest supported versions of the system tools, which are those in Red Hat 7 and Amazon Linux 2.
+
+A host script that uses an option of a newer version always has a fallback.
+"""
 CLOCK_WARN_S, CLOCK_BLOCK_S = 1.0, 30.0
+"""The differences between a host's clock and the laptop's above which the check warns and blocks, respectively."""
 UNREACHABLE_REMEDY = (
     "repair the connection; for an overloaded host add --host-timeout SECONDS; "
     "leave out a master only if it is lost: --without HOST"
@@ -129,7 +134,10 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Block if an API server runs that the restore would not stop: it would write cached objects into the new data."""
+    """Block if the host runs an API server that the restore would not stop.
+
+    Such a server would write its cached objects into the restored etcd.
+    """
     if not facts.api.is_installed and facts.api.port in facts.machine.listens:
         yield block(
             "api-server",
@@ -141,7 +149,10 @@ def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report if the verification cannot log in to this host's API server, or must use another kubeconfig."""
+    """Report if no kubeconfig on this host can log in to its API server, or if only a fallback kubeconfig can.
+
+    The login is needed to verify the Kubernetes API after the restore.
+    """
     if not facts.needs.logins:
         return
     _, fault = facts.needs.logins[0]

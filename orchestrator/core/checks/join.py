@@ -1,4 +1,8 @@
-"""Checks for `join`: whether the other members can accept a new member, and whether this one needs replacing."""
+"""Checks for `join`, which replaces one master's etcd member with a new member that copies the others' data.
+
+The checks find out whether the other members can accept a new member, and whether the old member needs replacing. The
+parameter ``aided`` is true if the distribution's agent (Kublr's) replaces the member instead of this program.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +19,11 @@ from orchestrator.core.text import format_size, pluralize, printable
 _RESTORE_REMEDY = "restore a snapshot on all masters"
 _BACKUP_AND_RESTORE_REMEDY = "take a backup, and restore it on all masters: the new ones need only empty disks"
 ETCD_BINARY_BYTES = 64 << 20
-"""Disk space to reserve for the etcd binary, which has 24 MB in version 3.5.1."""
+"""Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 
 
 def healthy_peers(facts_by_host: Mapping[str, HostFacts], host: str) -> tuple[str, ...]:
-    """Return the names of the masters other than ``host`` that have a quorum and can therefore add its member."""
+    """Return the names of the other masters that have a quorum and can therefore add the member of ``host``."""
     return tuple(name for name, facts in facts_by_host.items() if name != host and facts.member.has_quorum)
 
 
@@ -53,9 +57,10 @@ def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool
 
 
 def _conflicting_member(facts_by_host: Mapping[str, HostFacts], host: str, live: LiveMember) -> str:
-    """Return another member that shares this master's name or peer URL, or an empty string.
+    """Return the name of another member that has the name or peer URL of the member on ``host``, or an empty string.
 
-    A matching member counts as another one if it is healthy, or if more than one member matches.
+    Normally the only match in the member list is the failed member itself. A match is taken for another member if it is
+    healthy, or if there are several matches.
     """
     own = _member_identifiers(facts_by_host[host])
     healthy = {name for peer in healthy_peers(facts_by_host, host) for name in _member_identifiers(facts_by_host[peer])}
@@ -65,10 +70,10 @@ def _conflicting_member(facts_by_host: Mapping[str, HostFacts], host: str, live:
 
 
 def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool) -> Iterator[Finding]:
-    """Block for each listed member that would make etcd refuse to re-add the failed member after removing it.
+    """Block for each other member that would make etcd refuse to add the failed member again after its removal.
 
-    etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember),
-    and it allows only one learner. Without a vendor's agent, a member joins as a learner.
+    etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember).
+    etcd also allows only one learner, and the new member joins as a learner unless ``aided`` is set.
     """
     healthy = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
     live, own = healthy[0].member.live, _member_identifiers(facts_by_host[host])
@@ -90,7 +95,10 @@ def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, a
 
 
 def _remove_command(facts: HostFacts, key: str) -> str:
-    """Return the etcdctl command, to be run on this master, that removes the member ``key``."""
+    """Return the etcdctl command that removes a member. ``key`` is that member's name or peer URL.
+
+    The command must be run on the master that ``facts`` describes.
+    """
     etcd, live = facts.member.config, facts.member.live
     assert etcd is not None and live is not None
     tls_options = ("--cacert", etcd.client_tls.ca, "--cert", etcd.peer_tls.cert, "--key", etcd.peer_tls.key)
@@ -128,7 +136,7 @@ def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:
 
 
 def _voters_without(facts: HostFacts, live: LiveMember) -> int:
-    """Count the voting members other than the joining one, which is removed first if the cluster lists it."""
+    """Count the voting members other than the joining member, which `join` removes before adding it again."""
     own = _member_identifiers(facts)
     return sum(name not in live.learners and own.isdisjoint((name, *urls)) for name, urls in live.members.items())
 
@@ -136,10 +144,11 @@ def _voters_without(facts: HostFacts, live: LiveMember) -> int:
 def check_join_disk_space(host: Host, facts_by_host: Mapping[str, HostFacts], *, aided: bool) -> Iterator[Finding]:
     """Block if the joining master lacks disk space for a copy of the database and for the WAL.
 
-    The largest member's database counts, because any member may be the leader that sends its copy. Without enough
-    space, the join would fail after the member has been stopped and removed from the cluster. Old data that is moved
-    aside still takes up space, whereas data that a vendor's agent deletes does not. An etcd binary that is copied out
-    of an image needs space in the run's directory.
+    Without enough space, the join would fail after the member has been stopped and removed from the cluster.
+
+    The size of the largest database counts, because any member may be the leader that sends its copy. The old data
+    still takes up space, because it is only moved aside, unless ``aided`` is set and the agent deletes it. If the etcd
+    binary must be copied out of an image, the copy needs space in this program's state directory.
     """
     facts = facts_by_host[host.name]
     etcd, data_disk = facts.member.config, facts.volume.data_disk

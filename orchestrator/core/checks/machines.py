@@ -13,7 +13,7 @@ _LOCAL_VOLUME_DRIVERS = ("local", "hostPath")
 
 
 def check_other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding]:
-    """Warn about objects that refer to the old machines, if the snapshot knows none of the control plane hosts."""
+    """Warn about objects that refer to the old machines, if no control plane host appears in the snapshot."""
     hosts = (*inventory.hosts_to_stop, *inventory.left_out)
     is_same_machines = any(host.node in contents.nodes or host.address in contents.master_leases for host in hosts)
     if contents.nodes and contents.master_leases and not is_same_machines:
@@ -23,6 +23,7 @@ def check_other_machines(inventory: Inventory, contents: Contents) -> Iterator[F
 
 
 def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterator[tuple[str, str]]:
+    """Yield a description and a remedy for each kind of object that still refers to the old machines."""
     yield (
         f"the snapshot's API servers were {join_names(contents.master_leases)}: their leases and endpoints expire, "
         "but the settings of the installer, of kube-proxy and in cluster-info may still name them",

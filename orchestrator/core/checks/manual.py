@@ -1,4 +1,7 @@
-"""Checks for the manual strategy, in which etcd's own tool restores the data instead of a vendor's agent."""
+"""Checks for the manual strategy, in which this program restores the data with etcd's own tool.
+
+In the other strategy, `aided`, the distribution's agent (Kublr's) restores the data.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from orchestrator.core.model.finding import Finding, block, unchecked
 def check_manual_strategy(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> Iterator[Finding]:
-    """Check that every master can run a restore tool, and that the owner for its restored data is known."""
+    """Check that every master can run a restore tool, and that the file owner for its restored data is known."""
     masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
     for name, facts in masters.items():
         if facts.member.config:

@@ -17,12 +17,13 @@ _MEMBERS_REMEDY = "name every master once in the inventory, and make the manifes
 def check_membership(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block unless the masters of the inventory and the members of the cluster are the same set.
 
-    The inventory and the running cluster are authoritative. Some manifests list the members as they were when their own
-    member joined, so they may name members that have left and omit members that joined later.
+    The inventory and the running cluster are authoritative, but a manifest's initial cluster may be out of date. Some
+    manifests keep the list from the time when their own member joined. Such a list may name members that have left, and
+    omit members that joined later.
     """
     configs = {name: facts.member.config for name, facts in facts_by_host.items() if facts.member.config}
     if len(configs) != len(inventory.masters):
-        return  # an unreadable configuration has its own finding
+        return  # another check reports an unreadable configuration
     names = [etcd.member for etcd in configs.values()]
     lost_count = len(inventory.left_out)
     for host, etcd in configs.items():
@@ -46,7 +47,10 @@ def check_membership(inventory: Inventory, facts_by_host: Mapping[str, HostFacts
 
 
 def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lost_count: int) -> Iterator[Finding]:
-    """Compare the initial cluster in one master's manifest with the member names of all masters."""
+    """Compare the initial cluster in one master's manifest with the member names of all masters.
+
+    ``lost_count`` is the number of masters that the operator has declared lost. The manifest may still list them.
+    """
     others, absent = set(etcd.initial_cluster) - set(names), set(names) - set(etcd.initial_cluster)
     if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != lost_count)):
         listed = ", ".join(sorted(etcd.initial_cluster))
@@ -70,8 +74,8 @@ def _check_advertised_url(
 ) -> Iterator[Finding]:
     """Block if a member advertises etcd's default peer URL, or an address that its host does not have.
 
-    etcd ignores this setting once it has data, but a restore makes it the member's peer URL. The address of a NAT
-    gateway is accepted if the peers list it too.
+    etcd ignores `initial-advertise-peer-urls` once it has data, but a restore makes that setting the member's peer URL.
+    The address of a NAT gateway is accepted if the member list has the same URL.
     """
     address, own = url_host(etcd.peer_url), facts.machine.own_addresses
     listed = {url for live in live_members for url in live.members.get(etcd.member, ())}

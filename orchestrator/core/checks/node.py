@@ -9,13 +9,14 @@ from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 
 _UNAVAILABLE_STATES = ("", "not-found", "masked")
-"""States of a missing or masked unit. On the hosts that a restore stops, another check reports them."""
+"""The states of a missing or masked unit. On control plane hosts, another check reports such a unit."""
 
 
 def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report a kubelet or container runtime that is down or hung.
 
-    A kubelet that an open run has stopped stays down until that run is resumed or undone, so it only gets a warning.
+    A run (a restore or a similar operation) "holds" a host by keeping its services stopped until the run is resumed or
+    undone. On such a host, a stopped kubelet is expected and causes only a warning.
     """
     kubelet = f"{host.units.kubelet}.service"
     state = facts.machine.units.get(kubelet, "")
@@ -73,13 +74,13 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
     states = {unit: state for unit, state in facts.machine.runtimes.items() if state != "not-found"}
     own = f"{host.units.runtime}.service"
-    if facts.kubelet.runtime and own in states:  # another runtime that is up does not help
+    if facts.kubelet.runtime and own in states:  # only the runtime that kubelet uses matters
         states = {own: states[own]}
     if not states or "active" in states.values():
         return
     unit = own if own in states else min(states)
     what = f"{unit} is {states[unit]}: no container can start"
-    if unit in facts.machine.units and states[unit] != "masked":  # the run itself starts it
+    if unit in facts.machine.units and states[unit] != "masked":  # the restore starts this unit anyway
         yield warn("runtime-down", host.name, what, f"systemctl start {unit}")
     elif unit not in facts.machine.units:
         unmask = f"systemctl unmask {unit} && " if states[unit] == "masked" else ""

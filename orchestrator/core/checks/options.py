@@ -16,11 +16,12 @@ class RestoreMethod:
     """The options that determine how a restore is carried out.
 
     Attributes:
-        strategy: `aided` if a vendor's agent restores the data, `manual` if etcd's own tool does.
-        brings_tool: Whether the restore tools on the masters are irrelevant, because the operator supplies ``tool`` or
-            because nothing is restored.
+        strategy: `aided` if the distribution's agent (Kublr's) restores the data, or `manual` if this program restores
+            it with etcd's own tool.
+        brings_tool: Whether the checks ignore the restore tools on the masters, either because the operator supplies
+            ``tool`` or because nothing is restored.
         tool: The restore tool that the operator supplies, if any.
-        takes_over: The id of the open run that this restore takes over, if any.
+        takes_over: The id of the unfinished run (a restore or a similar operation) that this restore replaces, if any.
     """
 
     strategy: StrategyName = "aided"
@@ -30,3 +31,4 @@ class RestoreMethod:
 
 
 AIDED_METHOD = RestoreMethod()
+"""The default options: the distribution's agent restores the data."""

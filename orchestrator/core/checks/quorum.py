@@ -13,8 +13,8 @@ from orchestrator.core.text import format_utc, pluralize
 def check_quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
     """Report each member that is down, and the state of the quorum.
 
-    If ``restores`` is true, a working quorum is a blocker, because the restore would discard everything written since
-    the snapshot. Otherwise it is only reported as information.
+    ``restores`` is true if a snapshot is going to be restored. A working quorum is then a blocker, because the restore
+    would discard everything written since the snapshot. Otherwise the quorum is only reported as information.
     """
     masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
     fresh = [name for name, facts in masters.items() if facts.member.started_new_cluster]
@@ -47,7 +47,10 @@ def _new_cluster_finding(host: str, *, others_are_healthy: bool) -> Finding:
 
 
 def _member_down_remedy(name: str, facts: HostFacts) -> str:
-    """Return the remedy for a member that is down. A listed member cannot start on an empty disk, so it must join."""
+    """Return the remedy for a member that is down while the others have a quorum.
+
+    A member that the cluster already knows cannot start on an empty disk, so `join` must replace it.
+    """
     if not facts.volume.members_on_disk:
         return f"do not start it: `join {name}` gives it a copy of the others' data"
     return f"start it; if it does not stay up, `join {name}` replaces its data by a copy of the others"

@@ -1,4 +1,4 @@
-"""Check that the snapshot matches the cluster that it is restored to."""
+"""Check that the snapshot matches the cluster into which it will be restored."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _PAUSE_PATCH = '{"spec":{"paused":true}}'
 
 
 def check_snapshot_matches(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Check the snapshot's origin and alarms. Block if its member names show that it is from another cluster."""
+    """Check the snapshot's origin and alarms. Block if the snapshot seems to come from another cluster."""
     names = {facts.member.config.member for _, facts in masters if facts.member.config}
     snapshot_members = {member.name for member in snapshot.members}
     cluster_members = names.union(*(facts.member.config.initial_cluster for _, facts in masters if facts.member.config))
@@ -40,7 +40,10 @@ def check_snapshot_matches(snapshot: SnapshotFacts, masters: Sequence[tuple[Host
 
 
 def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Warn about hosts with a kubelet whose Node is not in the snapshot: they are newer, or are other machines."""
+    """Warn about hosts that have a kubelet but no Node in the snapshot.
+
+    Such a host either joined the cluster after the snapshot or has a different name.
+    """
     new = [
         host.node
         for host, facts in hosts
@@ -59,8 +62,8 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
 def check_snapshot_alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
     """Report the alarms that are stored in the snapshot.
 
-    CORRUPT is a blocker. NOSPACE is only a warning, because the run clears it. With etcd's authentication enabled, the
-    run cannot clear any alarm, so every alarm blocks.
+    CORRUPT is a blocker. NOSPACE is only a warning, because the restore clears it. With etcd's authentication enabled,
+    the restore cannot clear any alarm, so every alarm blocks.
     """
     if snapshot.alarms and snapshot.auth_enabled:
         what = "the snapshot has an alarm and etcd's authentication: the run cannot clear it, and etcd stays read-only"
@@ -110,6 +113,7 @@ def check_same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host,
 
 
 def _why_not_compared(snapshot: SnapshotFacts, members: Sequence[LiveMember]) -> str:
+    """Return why the kube-system UIDs of the snapshot and the cluster cannot be compared, or an empty string."""
     if not snapshot.kube_system_uid:
         return "the snapshot has no namespace kube-system"
     if any(member.kube_system_uid for member in members):

@@ -1,6 +1,6 @@
 """Check that the control plane can start again.
 
-A running process may depend on a file or image that was deleted long ago, which only shows at its next start.
+A running process may depend on a file or image that was deleted long ago. Nobody notices until the process restarts.
 """
 
 from __future__ import annotations

@@ -89,7 +89,10 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
 
 
 def _describe_groups(files: dict[str, frozenset[str]]) -> str:
-    """Describe the groups of hosts that have identical files, or return an empty string if all hosts agree."""
+    """Describe the groups of hosts that have identical files, or return an empty string if all hosts agree.
+
+    ``files`` has the checksums of each host's files, by host name.
+    """
     groups = [
         ", ".join(host for host, checksums in files.items() if checksums == variant) for variant in set(files.values())
     ]

@@ -1,4 +1,8 @@
-"""Checks of a master's disks: whether the location of etcd's data is certain, and whether there is enough space."""
+"""Checks of a master's disks: whether the location of etcd's data is certain, and whether there is enough space.
+
+The data volume is the directory on the host that contains etcd's data. Two restore strategies exist: in `aided`, the
+distribution's agent (Kublr's) restores the data, and in `manual`, this program does so with etcd's own tool.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +21,17 @@ from orchestrator.core.text import shell_line
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
 
-# etcd preallocates one segment at restore and the next at start (etcd 3.5, server/storage/wal).
 WAL_BYTES = 2 * 64_000_000
+"""The disk space for a new member's WAL.
+
+etcd preallocates one segment during the restore and another when it starts (etcd 3.5, server/storage/wal).
+"""
 
 
 def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if the location of etcd's data is uncertain, or if the data cannot be moved aside safely.
 
-    Source: the vendor's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
+    Source: Kublr's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
     """
     etcd = facts.member.config
     if etcd is None:
@@ -47,8 +54,8 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
     other_paths = [path for path in facts.volume.members_on_disk if path != etcd.member_path]
     if other_paths and etcd.member_path not in facts.volume.members_on_disk:
         yield block("data-volume", host.name, f"etcd's data is in {other_paths[0]}, not in {etcd.member_path}", remedy)
-    # This applies only to a path from the inventory. If etcd's own settings name an empty directory, the data was
-    # deleted while etcd ran, and etcd will use that directory at its next start.
+    # If a member runs but its data volume is empty, a path from the inventory is probably wrong. A path from etcd's
+    # own settings is still right: the data was deleted while etcd ran, and etcd will use that path at its next start.
     is_misnamed = host.paths.data and facts.member.live and not facts.volume.members_on_disk
     if facts.volume.is_unused or is_misnamed:
         what = f"its member responds, but does not use {etcd.member_path}: a restore would replace the wrong data"
@@ -65,8 +72,12 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
 
 
 def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
-    """Block if a trigger file schedules an action for etcd's next start, or if etcd's certificates cannot be read."""
-    for name in ("command",) if method.takes_over else ("restore.db", "command"):  # a take-over renames restore.db
+    """Block if an action is scheduled for etcd's next start, or if etcd's certificates cannot be read.
+
+    The files `restore.db` and `command` in the data volume tell the agent to act at that start.
+    """
+    # A restore that takes over an unfinished run renames that run's restore.db, so the file is no obstacle.
+    for name in ("command",) if method.takes_over else ("restore.db", "command"):
         if name in facts.volume.data_entries:
             yield block(
                 "armed",
@@ -84,7 +95,11 @@ def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: Re
 
 
 def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Iterator[Finding]:
-    """Block if a separate WAL directory overlaps the data, or if the vendor's agent restores and may not move it."""
+    """Block if etcd has a separate WAL directory that the restore cannot handle.
+
+    The directory must not overlap the data. With the aided strategy there must be no such directory at all, because the
+    agent might leave the old WAL in place.
+    """
     if etcd.wal_dir and method.strategy == "aided":
         what = f"etcd's WAL is outside its data, in {etcd.wal_dir}: an old WAL would corrupt the restored data"
         remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or restore with --strategy manual"
@@ -97,7 +112,7 @@ def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Itera
 def sum_by_filesystem(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
     """Add up ``(disk, path, bytes)`` requirements by filesystem, and add a safety margin.
 
-    Each result names the first path that is on its filesystem.
+    Yield one such tuple for each filesystem, with the path of the first requirement on that filesystem.
     """
     first_by_device: dict[str, tuple[Disk, str]] = {}
     bytes_by_device: Counter[str] = Counter()
@@ -117,12 +132,13 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
     """Block if a disk lacks the free space or inodes for a restore.
 
     Space is needed for the uploaded snapshot, the restored database and the WAL, which may have its own disk. The
-    transfer also needs a buffer, which is deleted before the rest is written. If the vendor's agent restores, it needs
-    another copy of the snapshot and a copy of the old data; the manual strategy only renames the old data. If there is
-    a quorum, any master may also have to store the safety snapshot.
+    upload also needs a buffer, which is deleted before the database and the WAL are written. The aided strategy needs
+    another copy of the snapshot and a copy of the old data, whereas the manual strategy only renames the old data. If
+    there is a quorum, any master may also have to store the safety snapshot, which saves the current data before the
+    restore.
     """
     if facts.volume.data_disk is None or facts.member.config is None:
-        return  # both cases have their own blocker
+        return  # other checks report both cases
     if facts.machine.state_disk is None:
         yield unchecked("disk", host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
@@ -161,6 +177,8 @@ def _check_image_gc(host: Host, facts: HostFacts, needed: Mapping[str, int]) -> 
     """Warn if kubelet may delete the control plane's images, which are unused while their pods are stopped.
 
     Source: Kubernetes, pkg/kubelet/images/image_gc_manager.go.
+
+    ``needed`` has the number of bytes that the restore will write, by device.
     """
     disk, threshold = facts.machine.image_disk, facts.machine.image_gc_percent
     if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.part for pod in facts.pods):

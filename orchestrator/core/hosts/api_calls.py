@@ -19,14 +19,14 @@ from orchestrator.core.timeouts import API_REQUEST_S
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
 """Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
 _MAX_BATCH_REQUESTS, _MAX_BATCH_BYTES = 15, 1 << 20
-"""Limits on the requests that one run of the host script forwards."""
+"""The limits on the number and total size of the requests that one call of the host script forwards."""
 
 
 @dataclass(frozen=True, slots=True)
 class ApiRequest:
     """One request to an API server. ``path`` is already URL-quoted, and ``media`` is the body's media type.
 
-    A request may be sent twice, so the caller must be able to handle the response to a repetition.
+    A request is sent again if the connection breaks, so the caller must be able to handle the response to a duplicate.
     """
 
     method: str
@@ -78,6 +78,7 @@ def read_api_response(status: int, body: str) -> ApiResponse:
 # --- Sending requests through a host that runs an API server: templates/host/recover/ask.sh ---
 
 FACTS = {"recover/ask.sh": "answers readyz unasked"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +99,7 @@ class ResponseBatch:
 
 
 def batch_requests(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
-    """Split requests into batches that are small enough for one run of the host script."""
+    """Split requests into batches that are small enough for one call of the host script."""
     batch: list[ApiRequest] = []
     for request in requests:
         if len(batch) == _MAX_BATCH_REQUESTS or (

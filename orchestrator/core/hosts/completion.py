@@ -1,6 +1,6 @@
 """Complete an inventory with what only the hosts know: their container runtime, Node name and kubeconfig.
 
-A plan contains the completed inventory, so later attempts and undo commands use the same values.
+A plan contains the completed inventory, so that resuming or undoing a restore uses the same values.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ NodeAddresses = Mapping[str, str]
 
 
 def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
-    """Return the inventory with each host's real runtime, Node and kubeconfig. ``nodes`` may be empty."""
+    """Return the inventory with each host's real runtime, Node and kubeconfig.
+
+    ``nodes`` has the cluster's Nodes, and is empty if they are not known.
+    """
     nodes_by_address: dict[str, list[str]] = {}
     for name, address in nodes.items():
         nodes_by_address.setdefault(address, []).append(name)
@@ -39,12 +42,15 @@ def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFac
 
 
 def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
-    """Fill in the runtimes and Node names that stopped hosts cannot report, from the inventory of a previous plan."""
+    """Fill in the runtimes and Node names that hosts cannot report while their services are stopped.
+
+    The values come from ``planned``, which is the inventory of a previous plan.
+    """
     planned_hosts = {host.name: host for host in planned.hosts}
     hosts = []
     for host in inventory.hosts:
         planned_host, facts = planned_hosts.get(host.name, host), facts_by_host.get(host.name) or HostFacts(host.name)
-        # While a run holds the host's units down, keep the runtime that its plan named.
+        # A hold means that an unfinished restore keeps the host's units stopped. Use the planned runtime in that case.
         shows_runtime = facts.kubelet.runtime and not facts.markers.hold
         units = host.units if shows_runtime else host.units.model_copy(update={"runtime": planned_host.units.runtime})
         node = host.node if is_node_name_known(host, facts) else planned_host.node
@@ -55,8 +61,8 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
 def runtime_unit(host: Host, facts: HostFacts) -> str:
     """Return the unit of the container runtime that runs the host's pods.
 
-    If neither the pods nor kubelet reveal the runtime, return the unit from the inventory, unless the only runtime
-    that is installed is a different one.
+    If neither the pods nor kubelet reveal the runtime, return the unit from the inventory. There is one exception: if
+    the inventory names Docker but the only installed runtime is containerd or CRI-O, return the installed runtime.
     """
     declared, runtime = host.units.runtime, facts.kubelet.runtime
     if runtime == DOCKER:
@@ -77,7 +83,10 @@ def is_node_name_known(host: Host, facts: HostFacts) -> bool:
 def _find_node_name(
     host: Host, facts: HostFacts, nodes: NodeAddresses, nodes_by_address: Mapping[str, list[str]]
 ) -> str:
-    """Find the host's Node name. The certificate takes precedence, because a kubelet may update only that Node."""
+    """Find the host's Node name.
+
+    The name in kubelet's client certificate takes precedence, because a kubelet may update only the Node of that name.
+    """
     if facts.kubelet.certified_name:
         return facts.kubelet.certified_name
     if host.node != host.name:  # declared in the inventory
@@ -96,8 +105,9 @@ def _find_node_name(
 def kubeconfig_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     """Return the kubeconfigs that may grant access to the host's API server, the best first.
 
-    The controller-manager's user may list and watch everything, which is all that the verification does (Kubernetes,
-    plugin/pkg/auth/authorizer/rbac/bootstrappolicy/policy.go). If the inventory names a path, it is the only candidate.
+    If the inventory names a path, that path is the only candidate. Otherwise the candidates include the kubeconfig of
+    the controller-manager. Its user may list and watch everything (Kubernetes,
+    plugin/pkg/auth/authorizer/rbac/bootstrappolicy/policy.go), which is enough to verify the API after a restore.
     """
     if host.paths.kubeconfig != Paths().kubeconfig:
         return (host.paths.kubeconfig,)

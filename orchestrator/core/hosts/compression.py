@@ -9,7 +9,7 @@ from orchestrator.etcd.members import ResponseError
 
 _GZIP_MAGIC, _GZIP_WINDOW = b"\x1f\x8b", 31
 _CHUNK_BYTES = 1 << 10
-"""Deflate compresses by at most 1032 to 1, so one chunk expands to about a megabyte at most."""
+"""How much input is decompressed at a time. Deflate expands by at most 1032 to 1, so this gives about a megabyte."""
 
 
 def decompress_output(output: memoryview, max_bytes: int) -> Iterator[bytes]:

@@ -23,17 +23,17 @@ NODES_PER_PAGE = 50
 """The number of Nodes in one page. A Node takes up to 50 kB, because it lists its images."""
 
 MAX_NODES = 20_000
-"""The most Nodes that are read. Kubernetes supports 5,000."""
+"""The maximum number of Nodes to read. Kubernetes supports 5,000."""
 
 NODE_BYTES = 1000
 """The estimated memory for one Node and its lines in the inventory, not counting its names."""
 
 Members = Mapping[str, Sequence[str]]
-"""The peer URLs of each member, by its ``member_key``."""
+"""The peer URLs of each member, keyed by the member's name, or by its first peer URL if it has never started."""
 
 
 def nodes_query(facts: HostFacts, after: str = "") -> Script:
-    """Return the query for one page of Nodes, starting after the Node named ``after``."""
+    """Return the script that reads one page of Nodes from etcd, starting after the Node named ``after``."""
     assert facts.member.config is not None
     prefix = f"{facts.api.etcd_prefix.rstrip('/')}/minions/".encode()
     values = client_values(facts.member.config) | {
@@ -54,9 +54,8 @@ def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
     page = read_range(output.stdout)
     nodes = []
     for pair in page.kvs:
-        if (
-            estimate_parse_memory(pair.value) > MAX_PARSE_MEMORY_BYTES // 2
-        ):  # the check of the whole response saw this value only as base64
+        # ``read_range`` has estimated the memory for the whole response, but there this value was still base64.
+        if estimate_parse_memory(pair.value) > MAX_PARSE_MEMORY_BYTES // 2:
             raise ResponseError(MEMORY_LIMIT_MESSAGE)
         try:
             nodes.append(read_node(pair.value))
@@ -69,9 +68,9 @@ def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
 
 
 def known_members(facts: HostFacts) -> Members:
-    """Return the members that this master knows of.
+    """Return the etcd members that are known to this master.
 
-    If its member does not respond, use its configuration, which may lack members that were added later.
+    If the master's own member does not respond, they come from its configuration, which may lack newer members.
     """
     if facts.member.live:
         return facts.member.live.members
@@ -103,7 +102,7 @@ class DiscoveredHosts:
 def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> DiscoveredHosts:
     """Assign a role to each host of the cluster.
 
-    ``facts`` describes the master that was queried, and ``address`` is where the laptop reaches that master.
+    ``facts`` describes the master that was queried, and ``address`` is where the operator reaches that master.
     """
     nodes = tuple(nodes)
     drafts = [
@@ -121,6 +120,7 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
 def _draft_master(
     facts: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]
 ) -> DraftHost:
+    """Return the inventory entry for one member's host. ``facts`` and ``address`` belong to the queried master."""
     assert facts.member.config is not None
     names, aliases = [url_host(url) for url in urls], facts.member.config.aliases
     candidates = [
@@ -136,7 +136,10 @@ def _draft_master(
 
 
 def _find_node_name(addresses: Collection[str], name: str, nodes: tuple[Node, ...]) -> str:
-    """Return the name of the Node at one of these addresses, else ``name`` if such a Node exists, else ""."""
+    """Return the name of the Node that has one of these addresses.
+
+    If there is none, return ``name`` if a Node has that name, and otherwise an empty string.
+    """
     for node in nodes:
         if node.address in addresses:
             return node.name
@@ -144,7 +147,7 @@ def _find_node_name(addresses: Collection[str], name: str, nodes: tuple[Node, ..
 
 
 def _api_servers_without_node(facts: HostFacts, known_addresses: Collection[str]) -> Iterator[DraftHost]:
-    """Yield the hosts of API servers that have no Node, which are known from their leases in etcd."""
+    """Yield the hosts of API servers that have no Node. Their leases in etcd reveal their addresses."""
     leases = facts.member.live.api_servers if facts.member.live else ()
     for number, address in enumerate(sorted(set(leases) - set(known_addresses)), 1):
         yield DraftHost(f"api-{number}", address)

@@ -1,6 +1,10 @@
 """The interface of a Kubernetes distribution.
 
 An implementation does no I/O. It builds the commands for a host, and parses their output into facts.
+
+Some distributions (Kublr) have a vendor's agent: a service on each master that manages etcd and can restore its data on
+request. A restore that relies on the agent is called "aided". The parameter ``run`` is always the id of the restore, or
+similar operation, that is being planned.
 """
 
 from __future__ import annotations
@@ -19,8 +23,8 @@ class Controllers:
     """A host's controller-manager and scheduler.
 
     Attributes:
-        pods: The binary names of those that run as static pods.
-        units: The unit names of those that run under systemd.
+        pods: The binary names of the controllers that run as static pods.
+        units: The unit names of the controllers that run under systemd.
     """
 
     pods: tuple[str, ...] = ()
@@ -32,7 +36,7 @@ class Distro(Protocol):
 
     @property
     def aided(self) -> bool:
-        """Whether a vendor's agent can restore on request."""
+        """Whether the distribution has an agent that can restore etcd on request."""
         ...
 
     @property
@@ -68,15 +72,22 @@ class Distro(Protocol):
         ...
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
-        """Parse the output of the first query. The result has no volume facts; ``faults`` lists read errors."""
+        """Parse the output of ``host_query``.
+
+        The result has no facts about the data volume yet, and its ``faults`` list what could not be read.
+        ``clock_offset_s`` is how far the host's clock is ahead of the laptop's.
+        """
         ...
 
     def volume_query(self, host: Host, facts: HostFacts) -> Script | None:
-        """Return the second query, which examines the data volume, or None if the first query found no volume."""
+        """Return the second query, which examines the directory that holds etcd's data (the data volume).
+
+        Return None if the first query found no data volume.
+        """
         ...
 
     def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
-        """Return ``host_facts`` completed with the output of the second query."""
+        """Return ``host_facts`` completed with ``facts``, which is the output of ``volume_query``."""
         ...
 
     def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
@@ -121,7 +132,7 @@ class Distro(Protocol):
         ...
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that takes a safety snapshot of the member on this host."""
+        """Return the script that saves a snapshot of this host's member, as a safeguard before a restore."""
         ...
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
@@ -129,18 +140,25 @@ class Distro(Protocol):
         ...
 
     def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
-        """Return the title and script of the step in which the vendor's agent replaces a member (aided strategy).
+        """Return the title and script of the plan step that makes the vendor's agent replace a member.
 
-        The agent discards the member's data and rejoins it to the cluster. The script exits before that has finished.
+        The agent discards the member's data and adds the member to the cluster again. The script exits without waiting
+        for the agent to finish.
         """
         ...
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
-        """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
+        """Return the command that starts etcd, and does not wait until etcd is up.
+
+        If one unit starts the whole control plane, including etcd, the command starts that unit.
+        """
         ...
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
-        """Return the command that starts the API server after etcd's data is proven, or None if it starts with etcd."""
+        """Return the command that starts the API server, or None if the API server starts together with etcd.
+
+        The command runs after the members have been verified to hold the snapshot's data.
+        """
         ...
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:

@@ -19,8 +19,9 @@ class EncryptionRule:
     """One entry of the encryption configuration.
 
     Attributes:
-        resources: The resource patterns that the entry applies to.
-        keys: The fingerprint of each key, by `PROVIDER NAME`. It is empty for a provider that has no local key.
+        resources: The patterns of the resources that the entry covers.
+        keys: The fingerprint of each key, by `PROVIDER NAME`. The fingerprint is empty if the provider has no local
+            key.
     """
 
     resources: tuple[str, ...]
@@ -28,10 +29,12 @@ class EncryptionRule:
 
 
 def parse_rules(text: str) -> tuple[EncryptionRule, ...] | None:
-    """Parse the fact `encryption_rules`. Return None if it is incomplete, which happens with YAML aliases.
+    """Parse a host's summary of its encryption configuration (the fact `encryption_rules`).
 
-    The keys of a YAML mapping can come in any order, so lists are paired by position: the first resources with the
-    first providers, and a provider's first name with its first secret.
+    Return None if the summary is incomplete, which happens if the configuration uses YAML aliases.
+
+    The keys of a YAML mapping can come in any order, so lists are paired by position. The first list of resources
+    belongs to the first list of providers, and a provider's first key name belongs to its first secret.
     """
     resources: list[list[str]] = []
     providers: list[list[tuple[str, list[str], list[str]]]] = []
@@ -64,7 +67,10 @@ def _fingerprints(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict
 
 
 def decryption_keys(rules: Iterable[EncryptionRule], group: str, resource: str) -> set[str]:
-    """Return the keys with which the API server can read a resource. The most specific pattern wins."""
+    """Return `PROVIDER NAME` of each key with which the API server can read a resource.
+
+    Only the rules with the most specific pattern that matches the resource apply.
+    """
     rules = tuple(rules)
     for pattern in (f"{resource}.{group}".rstrip("."), f"*.{group}", "*.*"):
         if matching := [rule for rule in rules if pattern in rule.resources]:

@@ -9,6 +9,7 @@ from orchestrator.core.text import to_int
 DEFAULT_QUOTA_BYTES = 2 << 30
 """etcd's default database quota (etcd 3.4 to 3.7, server/storage/quota.go)."""
 NO_QUOTA_BYTES = 1 << 62
+"""The value of ``quota_bytes`` for a member whose quota is disabled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,25 +27,32 @@ class EtcdConfig:
 
     Attributes:
         member: The member's name.
-        peer_url: The first of its peer URLs, in etcd's own sort order.
-        initial_cluster: The peer URLs of each member, joined by commas, by member name.
+        peer_url: The first of the member's peer URLs, in etcd's own sort order.
+        client_url: The first of the member's advertised client URLs.
+        initial_cluster: Maps each member's name to its comma-separated peer URLs.
         token: The initial cluster token.
-        data: The data volume.
-        member_path: etcd's `member` directory.
+        data: The data volume, which is the directory on the host that contains ``member_path``.
+        member_path: etcd's `member` directory, which holds the database.
         peer_tls: The files to present when connecting to the peer port.
         client_tls: The files to present when connecting to the client port.
         address: The address on which the member listens for peers.
         client_address: The address on which the member listens for clients.
-        http_url: The URL that serves HTTP; empty if ``client_url`` does.
+        http_url: The separate URL on which the member serves HTTP requests; empty if ``client_url`` serves them.
         aliases: The pod's `hostAliases`, which resolve names to addresses without the host's hosts file.
+        image: The image of etcd's container; empty if etcd does not run in a container.
+        wal_dir: The separate WAL directory; empty if the WAL is in its default location.
         owner: The user that etcd runs as, as `UID:GID`.
-        lists_all: Whether ``initial_cluster`` must name every member, not only some.
+        lists_all: Whether ``initial_cluster`` must name every member. If not, it may be the list from the time when
+            this member joined.
         program: The etcd binary on the host; empty if it is in an image.
-        join_flags: The flags that an etcd process also needs if it is started outside the member's unit or pod.
-        seeks_member: Whether the volume query must search for ``member_path``, because the configuration omits it.
+        join_flags: The member's flags that must also be passed to an etcd process that is started outside the member's
+            unit or pod, as `join` does.
+        seeks_member: Whether ``member_path`` must be searched for on the host, because the configuration omits it.
         quota_bytes: The database size above which the member becomes read-only.
+        forces_new_cluster: Whether etcd is started with `--force-new-cluster`.
         checks_peers: Whether the member compares its data with its peers' at startup, before it responds to them.
-        server_files: The member's server certificates and keys, if they differ from its client certificates.
+        other_peer_urls: The member's peer URLs after ``peer_url``.
+        server_files: The member's server certificates and keys, if it has separate certificates for acting as a client.
     """
 
     member: str
@@ -76,12 +84,12 @@ class EtcdConfig:
 
     @property
     def peer_urls(self) -> str:
-        """All its peer URLs, joined by commas."""
+        """All peer URLs of the member, joined by commas."""
         return ",".join((self.peer_url, *self.other_peer_urls))
 
     @property
     def gateway_url(self) -> str:
-        """The URL on which the member serves HTTP requests of clients."""
+        """The URL on which the member serves HTTP requests from clients (etcd's gRPC gateway)."""
         return self.http_url or self.client_url
 
     @property
@@ -92,8 +100,8 @@ class EtcdConfig:
 
     @property
     def membership(self) -> dict[str, str]:
-        """The current members as far as this configuration shows them.
+        """The peer URLs of the members that this configuration shows to be current, by member name.
 
-        If ``initial_cluster`` is only the list from the time when the member joined, this is the member alone.
+        Unless ``lists_all`` is set, ``initial_cluster`` may be out of date, so the result has only this member.
         """
         return self.initial_cluster if self.lists_all else {self.member: self.peer_urls}

@@ -18,8 +18,8 @@ class ToolLocation(StrEnum):
     """Where a restore tool was found, in order of preference."""
 
     HOST = "host"
-    RUNNING = "running"  # in the running etcd's container, reached through its process
-    IMAGE = "image"  # in the image of etcd's pod; its version is unknown until it is copied out
+    RUNNING = "running"  # in the container of the running etcd, reached through /proc/PID/root
+    IMAGE = "image"  # in the image of etcd's pod; the tool's version is unknown until it is copied out
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +27,7 @@ class RestoreTool:
     """One restore tool.
 
     Attributes:
+        place: Where the tool was found.
         path: The path on the host or inside the container, or the name of the image.
         version: The tool's version; empty for a tool in an image.
     """
@@ -47,7 +48,10 @@ class RestoreTool:
 
 
 def parse_tools(text: str) -> tuple[RestoreTool, ...]:
-    """Parse the `PLACE VERSION PATH` lines of ``templates/host/lib/restore_tools.sh``. An image has the version `-`."""
+    """Parse the `PLACE VERSION PATH` lines that ``templates/host/lib/restore_tools.sh`` prints.
+
+    VERSION is `-` for a tool in an image.
+    """
     tools = []
     for line in text.splitlines():
         location, _, rest = line.partition(" ")
@@ -67,10 +71,10 @@ def best_tool(tools: Iterable[RestoreTool], etcd_version: str) -> RestoreTool | 
 
 
 def can_restore(tool: RestoreTool, etcd_version: str) -> bool:
-    """Return whether the tool has `snapshot restore`, and this etcd version can use the result.
+    """Return whether the tool has `snapshot restore`, and whether this etcd version can use the restored data.
 
-    etcdctl has the command up to 3.5 (etcd, CHANGELOG-3.6), and etcdutl from 3.5 on. If either version is unknown, the
-    tool is assumed to work.
+    etcdctl has the command up to 3.5 (etcd, CHANGELOG-3.6), and etcdutl has it from 3.5 on. If the version of the tool
+    or of etcd is unknown, the tool is assumed to work.
     """
     version, server = minor_version(tool.version), minor_version(etcd_version)
     if tool.place is ToolLocation.IMAGE and _WITHOUT_ETCDUTL.search(tool.path):

@@ -1,10 +1,12 @@
-"""Parser for the facts that host scripts print.
+"""Parser for the facts that host scripts print. A fact is a named piece of text, such as the output of one command.
 
 Each fact is printed as plain text between two lines that carry a random UUID, and the first of these lines also has the
-fact's name (templates/host/lib/facts.sh). Unlike an encoding such as base64, this needs no extra process for each fact.
+fact's name (templates/host/lib/facts.sh). Unlike an encoding such as base64, this format needs no extra process on the
+host for each fact.
 
-A module that reads facts declares them in ``FACTS``, which maps a script below templates/host/ to fact names. A ``*``
-stands for a variable part of a name. tests/unit/test_facts.py compares these declarations with the scripts and modules.
+A module that reads facts declares them in a constant named ``FACTS``, which maps a script below templates/host/ to
+space-separated fact names. A ``*`` stands for a variable part of a name. tests/unit/test_facts.py compares these
+declarations with the scripts and modules.
 """
 
 from __future__ import annotations
@@ -15,7 +17,10 @@ _OPENING_LINE = re.compile(r"^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}) .+$"
 
 
 def parse_facts(text: str) -> dict[str, str]:
-    """Return the values by fact name, ignoring any other text and a value that a broken connection has cut short."""
+    """Return the value of each fact by name.
+
+    Text outside the facts is ignored, and so is a final value that a broken connection has cut short.
+    """
     opening = _OPENING_LINE.search(text)
     if not opening:
         return {}

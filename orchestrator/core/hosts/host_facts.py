@@ -1,6 +1,14 @@
 """Everything that the planner knows about one host: its machine, data volume, member, API server and run markers.
 
 The model is the same for every distribution. The ``distros`` package fills it from the output of the host's queries.
+
+These terms are used below:
+
+- The data volume is the directory on a master that contains etcd's data.
+- The state directory is where this program keeps its own files on a host.
+- A run is one execution of a plan, such as a restore. It stays open until it is finished or undone.
+- An attempt is one invocation of this program that works on a run. Resuming a run starts a new attempt.
+- Markers are the files in which runs record their state on a host.
 """
 
 from __future__ import annotations
@@ -18,8 +26,11 @@ from orchestrator.core.timeouts import HEARTBEAT_S
 from orchestrator.etcd import versions
 
 STALE_HEARTBEAT_S = 4 * HEARTBEAT_S
-"""A claim's heartbeat is stale after four missed beats. Its holder may still be alive, so a new attempt first settles
-the holder's steps and fences it off."""
+"""The age at which a claim's heartbeat is stale: four missed beats.
+
+The attempt that holds the claim may still be alive. A new attempt therefore first waits for the old attempt's running
+steps, and then prevents the old attempt from starting any more.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +39,9 @@ class ApiServerFacts:
 
     Attributes:
         is_installed: False if the host has no API server, so that there is nothing to stop or start.
-        address: The only address on which it listens; empty if it listens on all addresses.
+        address: The only address on which the API server listens; empty if it listens on all addresses.
+        client_ca: The path of the CA with which it verifies client certificates.
+        service_account_keys: The paths of the keys for service account tokens.
         encryption: The path of its encryption configuration.
         etcd_overrides: The resources that it stores in another etcd, as `GROUP/RESOURCE#URL;URL`.
         api_flags: The flags that determine which APIs it serves.
@@ -66,10 +79,13 @@ class LiveMember:
     """The state that a running etcd member reports.
 
     Attributes:
+        cluster_id: The id of its etcd cluster.
         members: The peer URLs of each member of its cluster, by ``member_key``.
         revision: Its current revision; 0 if it did not report one in time.
         has_quorum: Whether it is in contact with a quorum.
         answers_clients: Whether it responds on its client port.
+        kube_system_uid: The UID of the kube-system namespace, which identifies the Kubernetes cluster; None if it could
+            not be read.
         api_servers: The addresses of the API servers that have a lease in etcd.
         clients: The remote addresses of its open client connections.
         learners: The ``member_key`` of each member that has no vote.
@@ -107,11 +123,13 @@ def has_started(key: str, peer_urls: Sequence[str]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A run's claim on a host, which keeps other runs away.
+    """The marker with which a run reserves a host, so that no other run changes the host.
 
     Attributes:
-        laptop: The machine from which the run is controlled.
-        silent_s: The seconds since the holder's last heartbeat; None if the holder has exited.
+        run: The id of the run.
+        attempt: The attempt that holds the claim.
+        laptop: The operator's machine on which that attempt runs.
+        silent_s: The seconds since that attempt's last heartbeat; None if the attempt has exited.
     """
 
     run: str
@@ -122,7 +140,7 @@ class Claim:
 
     @property
     def is_held(self) -> bool:
-        """Whether the holder may still be running, judged by its heartbeat, which is due every 15 s."""
+        """Whether the claim's attempt may still be running, judged by its heartbeat, which is due every 15 s."""
         return self.silent_s is not None and self.silent_s < STALE_HEARTBEAT_S
 
 
@@ -131,21 +149,27 @@ class MachineFacts:
     """Facts about the machine itself: its clock, tools, units, addresses and name resolution.
 
     Attributes:
-        clock_offset_s: A lower bound on how far its clock is ahead of the laptop's; NaN if the clock was unreadable.
+        clock_offset_s: A lower bound on how far the host's clock is ahead of the operator's; NaN if it was unreadable.
+        missing_tools: The commands that were looked for but are not on the PATH.
+        systemd: Whether the host runs systemd.
         kills_user_processes: Whether logind kills a user's processes at logout.
         live_restore: Whether Docker leaves containers running when it stops.
         units: The state of each relevant systemd unit.
-        routed_addresses: Its own addresses in the network of its default route.
-        listens: The TCP ports that are in use.
+        units_sha256: One checksum over the files of those units, for detecting a change after a plan was made.
+        own_addresses: The IP addresses of the host's network interfaces.
+        routed_addresses: The host's own addresses that are in the network of its default route.
+        listens: The TCP ports on which a process listens.
         resolves: The addresses to which each peer's name resolves on this host.
+        hosts_file: The content of the hosts file.
         state_disk: The filesystem of the state directory.
-        noexec: Whether that filesystem is mounted noexec.
+        noexec: Whether the filesystem of the state directory is mounted noexec.
         unsafe_state_paths: The components of the state directory's path that users other than root can change.
         sudo_logs: Whether sudo logs its input.
         versions: The major and minor versions of systemd, coreutils and util-linux.
         runtimes: The state of each container runtime's unit.
         hung_runtimes: The runtimes that are running but do not respond.
         kubelet_health: `ok` if kubelet is healthy; empty if it was not queried.
+        image_disk: The filesystem on which the container runtime stores images.
         image_gc_percent: The usage of ``image_disk`` above which kubelet deletes unused images.
     """
 
@@ -177,16 +201,21 @@ class MachineFacts:
 
 @dataclass(frozen=True, slots=True)
 class VolumeFacts:
-    """A member's data volume and its contents. All fields have their defaults until the volume query has run.
+    """A member's data volume and its contents. All fields keep their defaults until the volume has been queried.
 
     Attributes:
+        data_disk: The filesystem of the data volume; None if the volume does not exist.
+        wal_disk: The filesystem of the separate WAL directory, if there is one.
+        free_inodes: The free inodes on ``data_disk``; None if the number is unknown or unlimited.
         data_bytes: The size of everything on the data volume.
         database_bytes: The size of the member's database; 0 if there is none.
         data_written_s: When the database was last written, in seconds since 1970.
-        keeps_beside: Whether old data can be kept next to the data volume, because its parent is on the same disk.
+        keeps_beside: Whether a restore can move the old data to a directory next to the data volume. This requires that
+            the volume is not a mount point and is on the same disk as its parent directory.
         is_unused: Whether the member responds but does not have this database open.
-        owner: `UID:GID MODE LABEL` of the member directory, with an octal mode and the SELinux label or `?`.
-        members_on_disk: The paths of the member directories that were found.
+        owner: The ownership of etcd's `member` directory as `UID:GID MODE LABEL`. MODE is octal, and LABEL is the
+            SELinux label or `?`.
+        members_on_disk: The paths of the `member` directories in the data volume that contain a database.
         data_entries: The names of the entries in the data volume.
         member_links: Symbolic links among the member's files.
         mounts_within: Mount points among the member's files.
@@ -212,12 +241,18 @@ class MemberFacts:
     """A master's etcd member: its configuration, certificates, restore tools and, if it responds, its live state.
 
     Attributes:
-        config: None if the configuration could not be read; ``HostFacts.faults`` then gives the reason.
-        other_data: The data path according to a second source, which serves as a cross-check.
-        other_source: The name of that second source; empty if there is none.
+        config: The member's configuration. If it could not be read, this is None and ``HostFacts.faults`` says why.
+        manifest_sha256: A checksum over the manifest or unit that configures etcd, for detecting a change after a plan
+            was made.
+        other_data: The path of the data volume according to a second source, for cross-checking ``config``.
+        other_source: The name of that second source, such as `kublr validate`; empty if there is none.
+        tools: The restore tools (etcdutl or etcdctl) that are available on the host.
+        trust: The master's certificates, and the checksums and names of its keys.
+        missing_certificates: The paths of etcd's certificate files that cannot be read.
         installed: The version of the etcd binary on the host.
+        live: The state that the running member reports; None if it does not respond.
         started_new_cluster: Whether the member has started a new, empty cluster. ``live`` is then None.
-        refusal: The URL at which the member listens but TLS fails, followed by the error.
+        refusal: `URL: ERROR` if the member listens at a URL but the TLS handshake fails; otherwise empty.
         etcdctl: The path of an etcdctl that runs on the host.
     """
 
@@ -269,7 +304,7 @@ class RunMarkers:
     Attributes:
         claim: The claim of the open run, if any.
         hold: The id of the run that keeps this host's services stopped, if any.
-        bumped_to: The highest revision that any plan bumps to.
+        bumped_to: The highest revision to which any plan stored on this host raises etcd's revision; 0 if none does.
         attempts: The newest attempt of each run, by run id.
     """
 
@@ -284,12 +319,14 @@ class HostFacts:
     """Everything that was observed on one host. A worker has only ``machine``, ``kubelet`` and ``markers``.
 
     Attributes:
+        host: The host's name in the inventory.
         pods: The static pods of its kubelet.
         referenced_files: The files that the units and configuration of its control plane refer to.
+        needs: The files, certificates and images that its control plane needs in order to start again.
         faults: Findings that explain why a configuration could not be read or used.
         unmet_prerequisites: Findings about other prerequisites of a restore that the host does not meet.
-        restart_ends_pods: Whether the restart policy `services` also stops this worker's containers, and with them
-            their stale watches.
+        restart_ends_pods: Whether restarting this worker's services (the restart policy `services`) also stops its
+            containers, which ends their stale watches.
         renewal: The command that renews the control plane's certificates, if the distribution has one.
     """
 
@@ -312,8 +349,8 @@ class HostFacts:
 def restored_data_owner(facts: HostFacts, all_masters: Iterable[HostFacts]) -> str:
     """Return the `UID:GID MODE LABEL` that the restored data must have on this master.
 
-    This is the owner of the old data. If the old data is gone, it is the owner on the other masters, or an empty string
-    if they disagree. If no master has data, it is the user that etcd runs as.
+    Use the ownership of the master's old data. If the old data is gone, use the ownership on the other masters, or
+    return an empty string if they disagree. If no master has data, use the user that etcd runs as.
     """
     if facts.volume.owner:
         return facts.volume.owner

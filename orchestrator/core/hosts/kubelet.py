@@ -12,6 +12,7 @@ FACTS = {
     "lib/kubelet_facts.sh": "kubelet_certificate kubelet_endpoint kubelet_name kubelet_subject",
     "lib/node_facts.sh": "pods_ran_on pods_run_on",
 }
+"""The facts that this module reads, by the script that prints them."""
 
 DOCKER = "docker"
 CRI_RUNTIMES = ("containerd", "crio", "cri-o")
@@ -29,9 +30,9 @@ class Kubelet:
         running_on: The runtimes that have running containers of pods.
         configured_for: The runtime that kubelet's endpoint names.
         ran_on: The runtimes that have containers of pods on disk.
-        certified_name: The Node that its client certificate is for.
+        certified_name: The Node name in kubelet's client certificate.
         configured_name: The value of `--hostname-override`.
-        certificate: Its client certificate, under the path of its kubeconfig.
+        certificate: kubelet's client certificate. Its ``path`` is the path of kubelet's kubeconfig.
     """
 
     running_on: tuple[str, ...] = ()
@@ -43,7 +44,10 @@ class Kubelet:
 
     @property
     def runtime(self) -> str:
-        """The runtime that runs the pods, from the strongest evidence that names exactly one; empty if unknown."""
+        """The runtime that runs the pods; empty if it is unknown or ambiguous.
+
+        Running containers are the strongest evidence, followed by kubelet's endpoint and then by containers on disk.
+        """
         if len(self.running_on) == 1:
             return self.running_on[0]
         if self.configured_for or self.running_on:
@@ -65,7 +69,7 @@ def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
 
 
 def node_name(text: str) -> str:
-    """Normalize a name as kubelet does; return an empty string if no Node can have it.
+    """Normalize a name as kubelet does. Return an empty string if the result is not a valid Node name.
 
     Source: k8s.io/component-helpers, node/util/hostname.go.
     """

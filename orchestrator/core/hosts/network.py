@@ -12,7 +12,7 @@ from orchestrator.core.inventory.inventory import Host
 
 SSH_PORT = 22
 
-_ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # destination and mask
+_ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # a row with a valid destination and mask
 
 
 def url_host(url: str) -> str:
@@ -40,7 +40,10 @@ def is_address(text: str) -> bool:
 
 
 def needs_resolving(name: str) -> bool:
-    """Return whether a peer's name must be resolved. IP addresses need not be, nor `localhost` of a single member."""
+    """Return whether the host in a peer URL is a name that must be resolved.
+
+    This is false for an IP address, and for `localhost`, which only a single-member cluster can use.
+    """
     return not is_address(name) and name != "localhost"
 
 
@@ -57,17 +60,18 @@ def peer_address(host: Host, facts: HostFacts) -> str:
 def api_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
     """Return the addresses at which a host may reach its own API server.
 
-    Its other addresses are not tried, because a load balancer may listen there on the same port.
+    If the API server listens on all addresses, only the loopback address and the host's peer address are returned. On
+    the host's other addresses, a load balancer may listen on the same port.
     """
     return (facts.api.address,) if facts.api.address else tuple(dict.fromkeys(("127.0.0.1", peer_address(host, facts))))
 
 
 def peer_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
-    """Return the addresses at which other masters may reach this master. Several results mean that it is ambiguous.
+    """Return the addresses at which other masters may reach this master: one, or several if it is ambiguous.
 
-    Behind NAT, the address that the laptop uses is not one of the host's own. Some of the host's own addresses, such as
-    those of container bridges, are unreachable for others, and SSH may use a separate network. So the first of these
-    rules that matches one of the host's own addresses wins:
+    The inventory's address is the one that the operator uses for SSH. It may belong to a NAT gateway or to a separate
+    network. Some of the host's own addresses, such as those of container bridges, are unreachable for other masters.
+    The result is therefore the first entry of this list that is one of the host's own addresses:
 
     1. The inventory's address, if the member listens on it or its peer URL resolves to it.
     2. The address that the peer URL resolves to. If the name has several addresses, any of them will do.
@@ -80,14 +84,14 @@ def peer_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
         return (host.address,)
     preferences = [{host.address}]
     if etcd := facts.member.config:
-        ssh = set() if etcd.address in own - {host.address} else {host.address}
+        inventory_address = set() if etcd.address in own - {host.address} else {host.address}
         peer = {url_host(etcd.peer_url), *facts.machine.resolves.get(url_host(etcd.peer_url), ())}
         peer_choices = [
             peer & {etcd.address},
             peer & facts.machine.routed_addresses,
             set(_sort_ipv4_first(own & peer)[:1]),
         ]
-        preferences = [ssh & {etcd.address, *peer}, *peer_choices, ssh, {etcd.address}]
+        preferences = [inventory_address & {etcd.address, *peer}, *peer_choices, inventory_address, {etcd.address}]
     matches = (own & preferred for preferred in (*preferences, facts.machine.routed_addresses))
     return _sort_ipv4_first(next(filter(None, matches), own))
 
@@ -99,7 +103,8 @@ def _sort_ipv4_first(addresses: Iterable[str]) -> tuple[str, ...]:
 def ssh_endpoints(host: Host, facts: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
     """Return the addresses and ports at which other masters may reach this master's sshd, the likeliest first.
 
-    The address that the laptop uses may be that of a NAT gateway. Loopback addresses are left out, because another host
+    ``port`` is the port that the operator uses. The operator's address and port may be those of a NAT gateway, so the
+    host's own address and the standard port are included too. Loopback addresses are left out, because another host
     would only reach itself there.
     """
     own = peer_address(host, facts)
@@ -120,9 +125,9 @@ def parse_own_addresses(fib_trie: str, if_inet6: str = "") -> frozenset[str]:
 
 
 def parse_routed_addresses(routes: str, own: frozenset[str]) -> frozenset[str]:
-    """Parse /proc/net/route, and return those of ``own`` that are in a network of the default route's interface.
+    """Return the addresses in ``own`` that are in a network of the default route's interface.
 
-    The file has addresses as 32-bit little-endian words in hex.
+    ``routes`` is the content of /proc/net/route, which has addresses as 32-bit little-endian words in hex.
     """
     rows = [line.split() for line in routes.splitlines() if _ROUTE.match(line)]
     devices = {row[0] for row in rows if row[1] == row[7] == "00000000"}

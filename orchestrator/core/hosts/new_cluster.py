@@ -1,9 +1,9 @@
 """Detect members that have started a new, empty cluster of their own.
 
-On an empty disk, etcd may start a new cluster, because the first master's configuration often lists only itself. That
-cluster is healthy and empty, while the real data is on the other masters. The cluster id does not reveal this, because
-every restore generates a new id. Instead, the UID of the member's kube-system namespace is searched for in the other
-masters' databases.
+On an empty disk, etcd may start a new cluster, because the first master's configuration often lists only that master.
+The new cluster is healthy and empty, while the real data is on the other masters. A differing cluster id does not prove
+this, because every restore generates a new id. Instead, a query searches the other masters' databases for the UID of
+the suspected member's kube-system namespace.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ class NewClusterSuspicion:
 
     Attributes:
         host: The master whose member is suspected.
-        other: A master that has data but is not seen to be in that member's cluster.
-        query: The query, for ``other``, that searches its database for the kube-system UID of ``host``.
+        other: A master that has data and is not known to be in the suspected member's cluster.
+        query: The script to run on ``other``. It searches that master's database for the kube-system UID of ``host``.
     """
 
     host: str
@@ -49,9 +49,9 @@ def suspect_new_clusters(facts_by_host: Mapping[str, HostFacts]) -> Iterator[New
 
 
 def mark_new_clusters(facts_by_host: Mapping[str, HostFacts], hosts: Collection[str]) -> dict[str, HostFacts]:
-    """Return the facts with these masters marked as new clusters.
+    """Return the facts with ``started_new_cluster`` set for the masters in ``hosts``.
 
-    Their members' live state is dropped, because it describes their own clusters, not the real one.
+    The live state of these members is dropped, because it describes their new clusters, not the real cluster.
     """
 
     def mark(facts: HostFacts) -> HostFacts:

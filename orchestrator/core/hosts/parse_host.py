@@ -1,4 +1,8 @@
-"""Parse the facts that every distribution shares: machine, disks, units, data volume and run markers."""
+"""Parse the facts that every distribution shares: machine, disks, units, data volume and run markers.
+
+The data volume is the directory that contains etcd's data. Run markers are the files in which a run (a restore or a
+similar operation) records its state on a host. One of them is the claim, which reserves the host for that run.
+"""
 
 from __future__ import annotations
 
@@ -39,10 +43,14 @@ FACTS = {
     " database_unused etcd_version etcdctl member_links members_on_disk missing_certificates mounts_within owner"
     " parent_device real_paths refusal sudo_logs tools versions wal_disk",
 }
+"""The facts that this module reads, by the script that prints them."""
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Restricts unit names to safe characters, because they appear in commands that the operator runs."""
 _OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)
-"""`UID:GID MODE LABEL` of a member's data. It is validated because a master without data copies it from its peers."""
+"""Matches `UID:GID MODE LABEL` of a member's data.
+
+The value is validated because it may be applied on another master, if that master has no data of its own.
+"""
 _RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
@@ -124,7 +132,10 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
 
 
 def with_real_paths(member: MemberFacts, text: str) -> MemberFacts:
-    """Return the member with the symbolic links in its paths resolved, so that renames stay on the data's disk."""
+    """Return the member with the symbolic links in its paths resolved, so that renames stay on the data's disk.
+
+    ``text`` has `KIND PATH` lines with the resolved paths, where KIND is `data`, `member` or `wal`.
+    """
     paths = dict(line.split(" ", 1) for line in text.splitlines() if " /" in line)
     if member.config is None or not paths:
         return member
@@ -145,7 +156,7 @@ def parse_versions(text: str) -> dict[str, tuple[int, int]]:
 
 
 def parse_disk(text: str) -> Disk | None:
-    """Parse the output of `df -P -k` for one directory, with or without its header. Return None if it is invalid."""
+    """Parse the output of `df -P -k` for one directory, with or without the header. Return None for invalid output."""
     columns = text.strip().rpartition("\n")[2].split()
     free_kib = to_int(columns[3], None) if len(columns) > 5 else None
     if free_kib is None:
@@ -167,7 +178,7 @@ def parse_units(text: str) -> dict[str, str]:
 def parse_claim(text: str, heartbeat_age: str) -> Claim:
     """Parse a claim's JSON line. A line that cannot be read still means that somebody has claimed the host.
 
-    ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the holder has exited.
+    ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the claiming process has exited.
     """
     age_s: int | None = int(heartbeat_age) if _SECONDS.fullmatch(heartbeat_age.strip()) else 0
     if heartbeat_age.strip() == "ended":

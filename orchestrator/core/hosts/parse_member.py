@@ -28,6 +28,7 @@ FACTS = {
     "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
     " client_status kube_system peer_hashkv peer_members peer_version shared_files",
 }
+"""The facts that this module reads, by the script that prints them."""
 _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 
@@ -66,7 +67,10 @@ def _status(facts: dict[str, str]) -> Status | None:
 
 
 def _alarms(facts: dict[str, str]) -> tuple[str, ...] | None:
-    """Read the active alarms from the status, or else from `/health`, which reports an alarm from etcd 3.5 on."""
+    """Read the active alarms from the status, or else from `/health`, which reports an alarm from etcd 3.5 on.
+
+    Return None if neither response shows whether there is an alarm.
+    """
     if status := _status(facts):
         return _alarms_in(" ".join(status.errors))
     if "client_alarms" not in facts:
@@ -113,10 +117,13 @@ def _key_basenames(body: str) -> tuple[str, ...]:
 
 
 def parse_trust(facts: dict[str, str]) -> Trust:
-    """Parse the output of `templates/host/lib/certificate.sh` and the lines of sha256sum."""
+    """Parse the facts about a master's etcd certificates, shared files and encryption configuration.
+
+    The shared files are those that must be equal on all masters. The host reports them as lines of `sha256sum`.
+    """
     checksums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
     return Trust(
-        certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # peer, client
+        certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # the peer and client certificates
         files={path: sha256 for sha256, path in checksums},
         encryption_keys=_encryption_keys(facts["encryption_keys"]) if "encryption_keys" in facts else None,
         encryption=parse_rules(facts.get("encryption_rules", "")),

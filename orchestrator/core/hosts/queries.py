@@ -1,4 +1,7 @@
-"""Script values for querying a host's own member and API server, and the parser for etcd's range responses."""
+"""The values that scripts need to query a host's own member and API server, and a parser for range responses.
+
+Script values are the named parameters that a script below templates/host/ declares in its header.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from orchestrator.etcd.members import Range, ResponseError, parse_range
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 
 MAX_NAMES_BYTES = 24 << 20
-"""The memory limit for the names that are collected across all pages of a range."""
+"""The memory limit for the names that are collected from all pages of a paginated etcd range request."""
 
 
 class NameBudget:
@@ -45,7 +48,7 @@ def peer_values(etcd: EtcdConfig) -> dict[str, str]:
 def client_values(etcd: EtcdConfig) -> dict[str, str]:
     """Return the script values for queries on the client port, or on etcd's HTTP-only port if there is one.
 
-    The peer certificate is a fallback for a server certificate that is not valid for client authentication.
+    The script falls back to the peer certificate if etcd's server certificate is not valid for client authentication.
     """
     tls, peer = etcd.client_tls, etcd.peer_tls
     return {
@@ -60,7 +63,10 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
 
 
 def api_values(host: Host, facts: HostFacts, run: str) -> ScriptValues:
-    """Return the script values for queries to the host's API server during the given run."""
+    """Return the script values for queries to the host's API server.
+
+    ``run`` is the id of a restore or similar operation. The script keeps private files in that run's directory.
+    """
     return {
         "port": str(facts.api.port),
         "private": f"{host.paths.state}/{run}",

@@ -6,7 +6,10 @@ import ipaddress
 
 
 def socket_pattern(addresses: frozenset[str], ports: tuple[int, ...]) -> str:
-    """Return a regex for the local address column that matches these ports on these addresses or on a wildcard."""
+    """Return a regex for the `local_address` column of /proc/net/tcp and tcp6.
+
+    The regex matches a socket on one of these ports that is bound to one of these addresses or to all addresses.
+    """
     hex_addresses = {"0" * 8, "0" * 32}
     for address in addresses:
         hex_addresses.add(_kernel_hex(address))

@@ -55,7 +55,10 @@ def qualified_image_name(image: str) -> str:
 
 
 def etcd_binary_values(etcd: EtcdConfig, binary_path: str, *, is_supplied: bool) -> dict[str, str]:
-    """Return the values for `stage/etcd.sh`, which places the member's etcd binary at the path ``binary_path``."""
+    """Return the values for the script `stage/etcd.sh`, which copies the member's etcd binary to ``binary_path``.
+
+    ``is_supplied`` is true if the operator's own binary has been uploaded to that path, so the script only tests it.
+    """
     names = {"image": etcd.image, "full_image": qualified_image_name(etcd.image)}
     return {**names, "member": etcd.member_path, "program": binary_path, "brought": "yes" if is_supplied else ""}
 
@@ -67,6 +70,7 @@ def components_using(path: str, pods: Iterable[StaticPod]) -> str:
 
 
 FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
+"""The facts that this module reads, by the script that prints them."""
 _MAX_REQUIREMENTS = 1000
 """Limits the number of findings that a host can cause. A real control plane has about 50 requirements."""
 

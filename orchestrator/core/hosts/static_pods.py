@@ -1,4 +1,4 @@
-"""The static pods that a host's kubelet runs, and the control plane component that each of them is."""
+"""The static pods that a host's kubelet runs, and the control plane components among them."""
 
 from __future__ import annotations
 
@@ -22,12 +22,13 @@ CONTROLLERS = (ControlPlaneComponent.CONTROLLER_MANAGER, ControlPlaneComponent.S
 
 @dataclass(frozen=True, slots=True)
 class StaticPod:
-    """One manifest that kubelet runs, or that an open run has moved out of kubelet's directory.
+    """One manifest that kubelet runs, or that an unfinished restore has moved out of kubelet's directory.
 
     Attributes:
+        path: The path of the manifest.
         part: The component that the pod runs; None if the pod is not part of this control plane.
-        flags: The names and values of the flags of the component's container, or else of the first container. Paths
-            are translated to paths on the host.
+        flags: The name and value of each flag of the component's container. For a pod without a component, these are
+            the first container's flags. Paths are translated to paths on the host.
         ports: The ports that the pod uses on the host's network.
         files: The files and directories on the host without which the pod cannot start.
         client_ports: For etcd, its client ports, if they can be read.

@@ -13,7 +13,8 @@ class Certificate:
     """A certificate as openssl reads it on its host.
 
     Attributes:
-        state: `soon` if it expires within 30 days, `expired`, `unread` if the file is not a certificate, else empty.
+        state: `expired`, `soon` if it expires within 30 days, or `unread` if the file is not a certificate. Empty if
+            the certificate is fine.
         ends: The expiry date as openssl prints it.
         names: The subject alternative names.
     """
@@ -25,7 +26,7 @@ class Certificate:
 
 
 def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
-    """Parse at most ``limit`` lines of `templates/host/lib/certificate.sh`."""
+    """Parse at most ``limit`` lines of the output of `templates/host/lib/certificate.sh`."""
     rows = (line.split("\t") for line in text.splitlines()[:limit])
     return tuple(
         Certificate(path, state, ends, frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names)))
@@ -40,7 +41,8 @@ class Trust:
     Attributes:
         certificates: etcd's certificates.
         files: The sha256 of each file that all masters must share, by path.
-        encryption_keys: `PROVIDER NAME` of each encryption key, never the key itself; None without a configuration.
+        encryption_keys: `PROVIDER NAME` of each encryption key, never the key itself; None if the API server has no
+            encryption configuration.
         encryption: The entries of the encryption configuration; None if they cannot be read.
     """
 
@@ -52,12 +54,13 @@ class Trust:
 
 @dataclass(frozen=True, slots=True)
 class StartRequirements:
-    """What a host's control plane needs in order to start again. All fields are empty if this was not queried.
+    """What a host's control plane needs in order to start again. All fields are empty until the host is queried.
 
     Attributes:
+        certificates: The certificates that kubelet and the control plane use, other than etcd's own.
         unknown_images: The images whose presence could not be checked.
         servers: Pairs of a kubeconfig's path and an API server URL in that kubeconfig.
-        logins: Pairs of a kubeconfig's path and the reason why it cannot be used, which is empty if it works.
+        logins: Pairs of a kubeconfig's path and the reason why it cannot be used. The reason is empty if it works.
     """
 
     certificates: tuple[Certificate, ...] = ()

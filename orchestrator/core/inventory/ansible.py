@@ -1,5 +1,7 @@
 """Convert an Ansible inventory, such as kubespray's, into a draft inventory with each host's role and SSH settings.
 
+A draft is the content of an orchestrator inventory that has not been written to a file yet.
+
 Sources: the options of ansible-core's `ssh` connection plugin; the sample inventories of kubespray and kubeasz.
 """
 
@@ -43,11 +45,11 @@ _SUPPORTED_VALUES = {
     "ansible_become_method": ("sudo",),
     "ansible_become_user": ("root",),
 }
-"""Values that match what the orchestrator does anyway, and so need no translation."""
+"""The values of Ansible variables that match what the orchestrator does anyway, and so need no translation."""
 
 
 def names_for_role(names: Iterable[str], role: str) -> list[str]:
-    """Return the group or output names that match ``role``, which is a pattern such as ``WORKERS_PATTERN``.
+    """Return the names of Ansible groups or Terraform outputs that match ``role``, such as ``WORKERS_PATTERN``.
 
     If some matching names start with `kube` or `k8s`, only those are returned: the others belong to other software.
     """
@@ -146,6 +148,7 @@ def _describe_hosts_without_role(inventory: AnsibleInventory, hosts: set[str]) -
 
 
 def _describe_left_out_settings(readers: Mapping[str, _HostReader]) -> Iterator[str]:
+    """Yield a note for each setting that could not be translated, with the affected hosts and the reason."""
     hosts: dict[tuple[str, str], list[str]] = {}
     for host, reader in readers.items():
         for setting, reason in reader.left_out.items():
@@ -226,9 +229,9 @@ class _HostReader:
             return []
 
     def _value(self, *names: str) -> str:
-        """Return the first of these variables that is set, with each `{{ NAME }}` resolved.
+        """Return the value of the first of these variables that is set, with each `{{ NAME }}` resolved.
 
-        If the value is encrypted or cannot be resolved, record the reason and return an empty string.
+        If the value is encrypted or cannot be resolved, record the reason in ``left_out`` and return an empty string.
         """
         self._used_variables.update(names)
         name = next((name for name in names if self._variables.get(name)), "")
@@ -248,6 +251,7 @@ class _HostReader:
         return ""
 
     def _record_untranslated(self, options: SshOptions) -> None:
+        """Record in ``left_out`` the remaining ssh options and the Ansible variables that have no equivalent."""
         for option in option_names(options):
             is_check = option.lower().startswith("stricthostkeychecking")
             reason = "host keys are always checked" if is_check else "set it in your ssh_config"

@@ -37,7 +37,7 @@ class AnsibleGroup:
     """One group of an Ansible inventory.
 
     Attributes:
-        hosts: The group's direct hosts, as an ordered set.
+        hosts: The hosts that the group lists directly. The dictionary serves as an ordered set.
         children: The names of its child groups.
         variables: Its variables from the inventory file.
         file_variables: Its variables from the files in `group_vars`.
@@ -57,7 +57,7 @@ class AnsibleInventory:
         groups: The groups, by name.
         hosts: Each host's own variables, by host name.
         defaults: The variables that come from ansible.cfg.
-        entry_count: How many times a host has been added to a group, for the size limit.
+        entry_count: How many times any host has been added to any group. It must not exceed ``MAX_ENTRIES``.
     """
 
     groups: dict[str, AnsibleGroup] = field(default_factory=lambda: {"all": AnsibleGroup()})
@@ -203,6 +203,7 @@ def _read_group(inventory: AnsibleInventory, name: str, body: object) -> None:
 
 
 def _as_name_mapping(value: object) -> Mapping[str, object]:
+    """Return hosts or child groups as a mapping by name, even if the file has a list or a single name."""
     if isinstance(value, list):
         return dict.fromkeys(map(str, value))
     return {value: None} if isinstance(value, str) else as_mapping(value)

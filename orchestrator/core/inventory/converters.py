@@ -1,5 +1,8 @@
 """Build a draft inventory from a list of Kubernetes Nodes or from the JSON of `terraform output`.
 
+A draft is the content of an inventory that has not been written to a file yet. In each function, ``name`` is the
+cluster's name; if it is empty, the name is taken from the input or derived from the masters' names.
+
 Sources: Kubernetes' Node API; kubeone's page "Terraform Integration".
 """
 
@@ -19,6 +22,7 @@ from orchestrator.core.inventory.values import is_host_key
 from orchestrator.errors import UsageError
 
 KUBEONE_HOSTS_OUTPUT = "kubeone_hosts"
+"""The name of the Terraform output in which kubeone expects the control plane hosts."""
 _KUBEONE_WORKERS = "kubeone_static_workers"
 _MASTER_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
@@ -92,9 +96,9 @@ def _draft_from_kubeone(
 
 
 def _kubeone_hosts(pool: Mapping[str, object], bastions: BastionCollector) -> Iterator[DraftHost]:
-    """Yield the hosts of one pool.
+    """Yield the hosts of one pool, which is the control plane or a group of static workers.
 
-    kubeone logs in to the bastion with the hosts' private key and, by default, with their user.
+    kubeone logs in to the bastion with the same private key as to the hosts and, by default, as the same user.
     """
     settings = as_variables(pool)
     user, key = settings.get("ssh_user", ""), settings.get("ssh_private_key_file", "")

@@ -3,6 +3,8 @@
 A YAML 1.1 parser guesses types: ``no`` becomes false, ``022`` becomes 18, and ``1:30`` becomes 90. Here a scalar keeps
 the text that was written (`Scalar`), and the model that receives it decides on the type. `as_text` rejects what other
 parsers would not read as text, and `as_whole_number` rejects everything except plain decimal digits.
+
+A fault is a mistake in the document, and a mark is a position in its file.
 """
 
 import difflib
@@ -21,6 +23,7 @@ from orchestrator.errors import UsageError, suggest_external
 from orchestrator.formats import NEWER_RELEASE_MESSAGE
 
 Path = tuple[str | int, ...]
+"""The keys and list indexes that lead from the root of a document to one value."""
 
 _PYDANTIC_PATH_TAGS = ("[key]", "[word]", "[hook]")
 """Tags that pydantic adds to an error's path, for example for the alternatives of a union. They are not keys."""
@@ -81,7 +84,7 @@ class MarkedDocument:
     faults: tuple[Fault, ...] = ()
 
     def fault(self, path: Path, text: str, *, at_key: bool = False) -> Fault:
-        """Return a fault positioned at the value of ``path``, or at its key with ``at_key``.
+        """Return a fault positioned at the value of ``path``, or at its key if ``at_key`` is set.
 
         If the file does not contain ``path``, the fault is positioned at the nearest parent key that it does contain.
         """
@@ -101,7 +104,10 @@ def format_path(path: Path) -> str:
 
 
 def did_you_mean(word: str, choices: Iterable[str]) -> str:
-    """Return a suffix for an error message: ``; did you mean "port"?``, or all choices if none is similar."""
+    """Return a suffix for an error message, such as ``; did you mean "port"?``.
+
+    If no choice is similar to ``word``, the suffix lists all choices.
+    """
     words = list(choices)
     return _suggestion(word, words) or (f"; known: {', '.join(words)}" if words else "")
 
@@ -183,7 +189,7 @@ def model_faults(
     """Translate pydantic's validation errors into faults that an operator can understand.
 
     ``schema`` is the model's JSON Schema, which supplies the valid keys and values at each path. ``synonyms`` maps
-    commonly tried keys to the correct ones.
+    wrong keys that operators often write to the correct keys.
     """
     rejected_marks = {fault.mark for fault in document.faults}
     for detail in error.errors(include_url=False):
@@ -191,7 +197,7 @@ def model_faults(
         path = tuple(part for part in detail["loc"] if part not in _PYDANTIC_PATH_TAGS)
         kind = detail["type"]
         if kind == "too_short" and detail["input"]:
-            continue  # pydantic counts only the valid entries, and the others have faults of their own
+            continue  # the list only seems too short: pydantic did not count the invalid entries
         if detail["input"] is None and document.values.get(path) in rejected_marks:
             continue  # the value only looks empty: the YAML reader rejected it and reported a fault
         if kind == "extra_forbidden":

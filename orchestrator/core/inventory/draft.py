@@ -25,6 +25,10 @@ class DraftHost:
 
     Attributes:
         host_key: The host key or fingerprint to pin, if the operator confirmed one or the imported file has one.
+        key: The path of the private key for the SSH login.
+        jump: The name of the bastion through which the host is reached.
+        node: The name of the host's Kubernetes Node, if it differs from ``name``.
+        config: The path of the ssh_config file to use.
     """
 
     name: str
@@ -40,7 +44,10 @@ class DraftHost:
 
 
 class BastionCollector:
-    """A collection of a draft's bastions, which stores each once and gives it a name that no other host has."""
+    """A collection of a draft's bastions (SSH jump hosts).
+
+    Each bastion is stored once, and gets a name that no other host has.
+    """
 
     def __init__(self, taken_names: Iterable[str]) -> None:
         self._taken = {to_valid_name(name) for name in taken_names}
@@ -75,10 +82,12 @@ class Draft:
     """The contents of an inventory that has not been written yet.
 
     Attributes:
-        login: The default user and port: those with which the operator reached the first master, or that all share.
+        cluster: The cluster's name.
+        login: The default SSH user and port. They come from the operator's login to the first master, or from the
+            settings that all hosts of an imported file share.
         key: The default private key file.
         etcd: A description of what starts etcd, if ``distribution`` does not imply it.
-        guess: Why ``distribution`` was chosen, if it is only a guess.
+        guess: Why ``distribution`` was chosen, if it is only a guess; empty if the distribution is certain.
         left_out: Notes on the parts of an imported file that the draft omits.
     """
 
@@ -146,9 +155,10 @@ def derive_cluster_name(masters: tuple[DraftHost, ...]) -> str:
 
 
 def distinctive_name(draft: Draft, file_stem: str) -> str:
-    """Return a cluster name that is not generic.
+    """Return a cluster name that is specific to this cluster, unlike `master` or `k8s`.
 
-    The candidates are the draft's name, the stem of the new file, and a name made from the first master's address.
+    The candidates are, in order: the draft's cluster name, ``file_stem`` (the new file's name without its extension),
+    and a name made from the first master's address.
     """
     for name in (draft.cluster, file_stem):
         if not _GENERIC_NAME.fullmatch(name):
@@ -157,6 +167,7 @@ def distinctive_name(draft: Draft, file_stem: str) -> str:
 
 
 TEMPLATE = "inventory.yml"
+"""The name of the Jinja template that renders a draft."""
 _PLAIN_SCALAR = re.compile(r"[A-Za-z/][A-Za-z0-9._/-]*|[0-9]+(\.[0-9]+){3}")
 _YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
 """Words that YAML 1.1 reads as a boolean or as null."""
@@ -197,7 +208,7 @@ def _yaml_scalar(text: str) -> str:
     """Format the text as a YAML scalar. If it could be misread, use JSON quoting, which is also valid YAML."""
     if _PLAIN_SCALAR.fullmatch(text) and text.lower() not in _YAML_KEYWORDS:
         return text
-    # YAML treats more characters as line breaks than JSON does, and forbids more, so escape all unprintable ones.
+    # JSON allows some unprintable characters that YAML forbids or reads as line breaks, so escape all of them.
     return "".join(
         char if char.isprintable() else f"\\U{ord(char):08x}" for char in json.dumps(text, ensure_ascii=False)
     )

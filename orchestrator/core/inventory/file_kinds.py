@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from enum import StrEnum
 
 INI_SECTION = re.compile(r"^[ \t]*\[([^:\]\s]+)(?::(\w+))?\][ \t\r]*(?:#.*)?$", re.MULTILINE)
+"""Matches a section header of an Ansible INI inventory, such as `[etcd]` or `[etcd:vars]`."""
 _NATIVE_HOST_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
+"""Keys that a host has in an orchestrator inventory, but not in an Ansible inventory."""
 
 
 class HostFileKind(StrEnum):

@@ -72,7 +72,7 @@ class FleetCluster:
 
     Attributes:
         inventory: The path of its inventory file, which has not been read yet.
-        zone: The Dask resource of the workers that can reach the cluster, if any.
+        zone: The name of the Dask resource that marks the Dask workers that can reach the cluster; empty if any can.
     """
 
     inventory: str

@@ -22,8 +22,9 @@ from orchestrator.errors import UsageError
 class Role(StrEnum):
     """The role of a host in the restore.
 
-    A `master` has an etcd member, and an `api` host has only an API server. The roles `left-out` and `skipped` do not
-    come from the inventory file: `--without` gives them to a lost master and to a lost worker, respectively.
+    A `master` has an etcd member, and an `api` host has an API server but no etcd member. A `bastion` is an SSH jump
+    host. Two roles come from `--without` instead of the inventory file: a lost master is `left-out`, and a lost worker
+    is `skipped`.
     """
 
     MASTER = "master"
@@ -40,11 +41,14 @@ _ROLE_WHEN_EXCLUDED = {
     Role.WORKER: Role.SKIPPED,
     Role.SKIPPED: Role.SKIPPED,
 }
-"""The role that `--without` gives a host."""
+"""Maps a host's role to the role that the host gets if `--without` names it."""
 
 
 class Host(Settings):
-    """One machine with every setting resolved."""
+    """One machine with every setting resolved.
+
+    ``name`` is the host's name in the inventory, and ``node`` is the name of its Kubernetes Node.
+    """
 
     name: Name
     role: Role
@@ -55,8 +59,8 @@ class Host(Settings):
 class Inventory(_Model):
     """A cluster with all settings resolved. The hosts are in the order of the file, masters first.
 
-    ``gone`` lists, by name or peer URL, the permanently lost etcd members that the running cluster still knows but that
-    have no host in the inventory. It comes from `--gone`, not from the file.
+    ``gone`` lists permanently lost etcd members by name or peer URL. The running cluster still knows these members, but
+    they have no host in the inventory. The list comes from `--gone`, not from the file.
     """
 
     format: Literal[1]
@@ -77,17 +81,17 @@ class Inventory(_Model):
 
     @property
     def api_hosts(self) -> tuple[Host, ...]:
-        """The hosts with an API server but no etcd member. They are stopped, held and started with the masters."""
+        """The hosts with an API server but no etcd member. A restore stops and starts them with the masters."""
         return self.hosts_with_role(Role.API)
 
     @property
     def hosts_to_stop(self) -> tuple[Host, ...]:
-        """The hosts whose services a restore stops."""
+        """The control plane hosts, which are the masters and the API hosts. A restore stops their services."""
         return (*self.masters, *self.api_hosts)
 
     @property
     def left_out(self) -> tuple[Host, ...]:
-        """The lost masters: no step runs on them, and no barrier waits for them."""
+        """The masters that the operator has declared lost. A restore neither changes them nor waits for them."""
         return self.hosts_with_role(Role.LEFT_OUT)
 
     @property
@@ -96,7 +100,10 @@ class Inventory(_Model):
         return self.hosts_with_role(Role.SKIPPED)
 
     def leave_out(self, names: Collection[str]) -> Self:
-        """Return a copy with these masters left out and these workers skipped. Raises UsageError for any other host."""
+        """Return a copy in which the named hosts are lost: masters become `left-out`, and workers `skipped`.
+
+        Raises UsageError for a host of any other role.
+        """
         for name in names:
             if self.host(name).role not in _ROLE_WHEN_EXCLUDED:
                 raise UsageError(f"{name} is neither a master nor a worker: only those can be left out")
@@ -122,7 +129,7 @@ class Inventory(_Model):
         return self.hosts_with_role(Role.WORKER)
 
     def with_restart(self, restart: Restart) -> Self:
-        """Return a copy in which the workers are restarted in this way."""
+        """Return a copy whose policy for restarting the workers is ``restart``."""
         workers = self.policies.workers.model_copy(update={"restart": restart})
         return self.model_copy(update={"policies": self.policies.model_copy(update={"workers": workers})})
 

@@ -1,7 +1,8 @@
-"""Parse the operator's document into a resolved `Inventory`, or report all of its faults at once.
+"""Parse the operator's document into a resolved `Inventory`, or report all of its faults (mistakes) at once.
 
-The rules that span several keys (names, addresses and jumps) work on the unvalidated document, so they report their
-faults even if some value is invalid. They skip values of the wrong type, which the models report.
+Some rules involve several keys: names and addresses must be unique, and each `jump` must name a bastion. These rules
+work on the unvalidated document, so they report their faults even if some other value is invalid. They skip values of
+the wrong type, because the pydantic models report those.
 """
 
 import ipaddress
@@ -42,6 +43,7 @@ _SYNONYMS = {
     **dict.fromkeys(("bastion", "proxy_jump", "gateway"), "jump"),
     **dict.fromkeys(("become", "ansible_become"), "sudo"),
 }
+"""Maps wrong keys that operators often write to the correct keys, for suggestions in error messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +51,7 @@ class _HostEntry:
     """One host of the document, before validation.
 
     Attributes:
-        layers: The defaults, the group's settings and the host's own settings, each keyed by its path.
+        layers: The defaults, the group's settings and the host's own settings, each keyed by its path in the document.
         settings: The result of merging those layers.
     """
 
@@ -163,7 +165,7 @@ def _duplicate_names(entries: tuple[_HostEntry, ...], document: MarkedDocument) 
 
 
 def _duplicate_addresses(entries: tuple[_HostEntry, ...], document: MarkedDocument) -> Iterator[Fault]:
-    """Find nodes with the same address and port. Bastions are exempt, because a bastion may also be a master."""
+    """Find hosts with the same address and port. Bastions are exempt, because a bastion may also be a master."""
     first: dict[tuple[str, str], str] = {}
     for entry in entries:
         address = entry.settings.get("address")

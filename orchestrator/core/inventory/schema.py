@@ -1,4 +1,7 @@
-"""The JSON Schema of the inventory file."""
+"""The JSON Schema of the inventory file.
+
+The file may use shorthand forms, such as a plain list of addresses for a group. The module `shorthand` expands them.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ from orchestrator.core.inventory.shorthand import LIST_SETTINGS, OPTIONAL_GROUPS
 from orchestrator.core.inventory.values import FALSE_WORDS
 
 DIALECT = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
+"""The entry that declares which version of JSON Schema a schema uses."""
 
 
 def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:
@@ -59,7 +63,10 @@ def _add_alternatives(properties: dict[str, Any], key: str, *forms: dict[str, An
 
 
 def declared_schema(distributions: Iterable[str]) -> dict[str, Any]:
-    """Return the JSON Schema of the inventory file without the shorthand forms, for messages and the reference."""
+    """Return the JSON Schema of the inventory file without the shorthand forms.
+
+    Error messages and the reference documentation are generated from this schema.
+    """
     schema = with_distribution_names(distributions, InventoryDocument.model_json_schema())
     return {**DIALECT, **schema, "title": "orchestrator inventory"}
 

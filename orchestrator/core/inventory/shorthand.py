@@ -11,6 +11,7 @@ from orchestrator.core.inventory.document import MarkedDocument, Path, format_pa
 from orchestrator.core.inventory.draft import to_valid_name
 
 OPTIONAL_GROUPS = ("workers", "bastions", "api_servers")
+"""The host groups that an inventory may omit or leave empty."""
 LIST_SETTINGS = ("host_key", "known_hosts")
 """List settings that also accept a single value."""
 
@@ -43,7 +44,11 @@ def _expand_settings(settings: object) -> object:
 
 
 class _Expander:
-    """An expander for host groups, which records the file position of each value under the value's new path."""
+    """An expander for the shorthand forms of host groups.
+
+    Expanding moves a value to a new path in the document. The expander records the value's position in the file under
+    that new path, so that error messages still point to the right line.
+    """
 
     def __init__(self, document: MarkedDocument) -> None:
         self.document = document
@@ -79,6 +84,7 @@ class _Expander:
         return hosts
 
     def _copy_marks(self, source: Path, target: Path, value: object) -> None:
+        """Copy the file positions of ``value`` and of its nested values from the path ``source`` to ``target``."""
         if source in self.values:
             self.values[target] = self.values[source]
             self.keys[target] = self.keys.get(source, self.values[source])

@@ -15,7 +15,7 @@ _OPTION_NAME_BY_FLAG = {"J": "ProxyJump", "i": "IdentityFile", "l": "User", "p":
 _CASE_SENSITIVE_KEYS = {"-F": "-F", "-c": "ciphers"}  # in lower case, these would collide with `-f` and `-C`
 _PROXIES = ("proxyjump", "proxycommand")
 _IRRELEVANT_OPTIONS = ("-c", "-q", "-t", "-v", "controlmaster", "controlpath", "controlpersist")
-"""Options that do not change where or how a login succeeds. Keys are in lower case, so `-c` means `-C`."""
+"""Options that affect neither the destination nor the login. They are in lower case, so `-c` stands for `-C`."""
 
 SshOptions = dict[str, tuple[str, str]]
 """A mapping from each option's lower-case name to its name as written and its value."""
@@ -55,7 +55,10 @@ def _name_value_pairs(words: Iterator[str]) -> Iterator[tuple[str, str]]:
 
 
 def pop_option(options: SshOptions, key: str) -> str:
-    """Remove an option and return its value, or an empty string. The options that remain are the untranslated ones."""
+    """Remove an option and return its value, or an empty string if it is not set.
+
+    Callers remove each option that they translate, so that only the untranslated options remain.
+    """
     return options.pop(key, ("", ""))[1]
 
 

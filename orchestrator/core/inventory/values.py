@@ -52,7 +52,10 @@ def _pattern_schema(pattern: str) -> WithJsonSchema:
 
 
 def _validate_distribution(value: object, info: ValidationInfo) -> object:
-    """Accept a distribution that the validation context lists. Without such a list, as in a saved plan, accept any."""
+    """Accept a distribution that the validation context lists.
+
+    If the context has no such list, as when a saved plan is loaded, accept any name.
+    """
     names = (info.context or {}).get("distributions")
     if names is not None and value not in names:
         raise PydanticCustomError("enum", "no such distribution")
@@ -110,14 +113,17 @@ def _validate_batch(value: object) -> object:
 
 
 MAX_REVISION_BUMP = 10**15
-"""The most by which one restore may raise the revision. An int64 can hold thousands of such bumps."""
+"""The largest amount by which one restore may raise ("bump") etcd's revision. Thousands of these fit in an int64."""
 
 
 FALSE_WORDS = ("false", "False", "FALSE")
+"""The accepted spellings of false."""
 TRUE_WORDS = ("true", "True", "TRUE")
+"""The accepted spellings of true."""
 
 
 def _intended_bump(value: object) -> str:
+    """Return the value of `bump_revision` that the operator probably meant by a word such as `yes` or `no`."""
     return "off" if intended_boolean(value) == "false" else "auto"
 
 
@@ -182,7 +188,9 @@ Name = Annotated[
 UserName = Annotated[str, _TEXT, _pattern_validator(_USER_PATTERN, "login name"), _pattern_schema(_USER_PATTERN)]
 UnitName = Annotated[str, _TEXT, _pattern_validator(_UNIT_PATTERN, "systemd unit name"), _pattern_schema(_UNIT_PATTERN)]
 HostPath = Annotated[str, _TEXT, AfterValidator(validate_host_path), _pattern_schema(_PATH_PATTERN)]
+"""An absolute, normalised path on a host."""
 LaptopPath = Annotated[str, _TEXT, _pattern_validator(r"[^\x00-\x1f]+", "file name"), _pattern_schema(r"[^\x00-\x1f]+")]
+"""A path on the operator's machine."""
 Address = Annotated[str, _TEXT, AfterValidator(_validate_address), _pattern_schema(f"{_IP_PATTERN}|{_DNS_PATTERN}")]
 HostKey = Annotated[
     str,
@@ -190,7 +198,9 @@ HostKey = Annotated[
     _pattern_validator(_KEY_PATTERN, "host key: SHA256: and 43 characters, or a public key line"),
     _pattern_schema(_KEY_PATTERN),
 ]
+"""An SSH host key, as a SHA256 fingerprint or a public key line."""
 Jump = Annotated[Name | None, BeforeValidator(_none_is_absent)]
+"""The name of the bastion through which a host is reached. The word `none` becomes None."""
 WholeNumber = Annotated[int, Field(strict=True), _NUMBER]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535), _NUMBER]
 Batch = Annotated[
@@ -200,6 +210,7 @@ Batch = Annotated[
         {"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": "^([1-9][0-9]?|100)%$"}]}
     ),
 ]
+"""How many workers are restarted at the same time: a number, or a percentage such as `25%`."""
 Bump = Annotated[
     int | str,
     BeforeValidator(_validate_bump),
@@ -212,17 +223,21 @@ Bump = Annotated[
         }
     ),
 ]
+"""How much a restore raises etcd's revision: a number of revisions, `auto` or `off`."""
 Boolean = Annotated[bool, BeforeValidator(_validate_boolean), WithJsonSchema({"type": "boolean"})]
 SingleLine = Annotated[
     str, _TEXT, _pattern_validator(_ARGUMENT_PATTERN, "single-line argument"), _pattern_schema(_ARGUMENT_PATTERN)
 ]
+"""Text without line breaks or other control characters."""
 _ONE_OR_MANY = WithJsonSchema({"anyOf": [{"type": "array", "items": {"type": "string"}}, {"type": "string"}]})
 SingleLines = Annotated[tuple[SingleLine, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
+"""A list of single-line texts. One text may be written without the list."""
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
+"""One or more paths on the operator's machine. One path may be written without the list."""
 Period = Annotated[
     int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})
 ]
-"""A period in seconds."""
+"""A period, which is written with a unit (such as `12h`) and parsed into seconds."""
 Argv = Annotated[
     tuple[SingleLine, ...],
     Field(min_length=1),

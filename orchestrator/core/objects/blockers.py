@@ -12,14 +12,16 @@ from orchestrator.core.text import truncate_list, with_advice
 from orchestrator.errors import RefusedError, UnreachableError
 
 OTHER_CLUSTER_OVERRIDE, BEING_DELETED_OVERRIDE = "other-cluster", "being-deleted"
-"""The names with which `--override` skips these checks."""
+"""The names that `--override` accepts for the two checks in this module."""
 
 
 def check_same_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[str]) -> str:
     """Check that the snapshot was taken from the live cluster, by comparing the UIDs of the kube-system namespace.
 
-    Return an empty string if the UIDs match. Return a warning if they cannot be compared, or if they differ and the
-    check is overridden. Raises RefusedError if they differ otherwise, and UnreachableError if the API server is
+    ``live`` is the API server's response to a GET for that namespace. Return an empty string if the UIDs match. Return
+    a warning if they cannot be compared, or if they differ and the check is overridden.
+
+    Raises RefusedError if the UIDs differ and the check is not overridden. Raises UnreachableError if the API server is
     unavailable or rejects the credentials.
     """
     if live.status in (0, 401) or live.status >= 500:
@@ -39,7 +41,10 @@ def check_same_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collecti
 
 
 def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) -> None:
-    """Raise RefusedError if one of the objects was being deleted when the snapshot was taken, unless overridden."""
+    """Check that none of the objects was being deleted when the snapshot was taken.
+
+    Raises RefusedError if one was, unless the check is overridden.
+    """
     deletion_times = {
         key: str(deleted_at)
         for key, value in values.items()

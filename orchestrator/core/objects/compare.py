@@ -17,7 +17,7 @@ Json = Any
 def decide_action(
     key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replace_existing: bool, with_status: bool = False
 ) -> RecoveryItem:
-    """Decide how to recover the snapshot's object ``value``, given the API server's response to a GET for it.
+    """Decide how to recover the snapshot's object ``value``, given the API server's response to a GET for that object.
 
     A missing object is created, with its status if ``with_status`` is set. A live object that differs is replaced only
     if ``replace_existing`` is set.

@@ -1,4 +1,7 @@
-"""Find what recovered objects depend on: classes, cluster roles and their bindings, service accounts and webhooks."""
+"""Find what recovered objects depend on: classes, cluster roles and their bindings, service accounts and webhooks.
+
+The classes are StorageClasses, IngressClasses, PriorityClasses and RuntimeClasses.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,7 @@ DEPENDENCY_RESOURCES = (
     "priorityclasses",
     "runtimeclasses",
 )
+"""The cluster-wide resources whose objects a recovered object may need."""
 WEBHOOK_RESOURCES = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 _TEMPLATE_PATH = ("spec", "template", "spec")
 _POD_SPEC_PATHS = {
@@ -32,10 +36,11 @@ _POD_SPEC_PATHS = {
 
 
 def cluster_wide_dependencies(values: ObjectsByKey, bindings: ObjectsByKey) -> dict[ObjectKey, ObjectKey]:
-    """Map each cluster-wide object that ``values`` need but do not include to one object that needs it.
+    """Find the cluster-wide objects that the selected objects need, but that are not selected themselves.
 
-    ``bindings`` are the snapshot's ClusterRoleBindings. A selected service account needs the bindings that grant it
-    permissions, and their ClusterRoles.
+    ``values`` are the objects that are selected for recovery. The result maps each missing object to one selected
+    object that needs it. ``bindings`` are the snapshot's ClusterRoleBindings. A selected service account needs the
+    bindings that grant it permissions, and the ClusterRoles of those bindings.
     """
     namespaces = {key.namespace for key in values}
     needed_by = {needed: key for key, value in values.items() for needed in _referenced_objects(key, value)}
@@ -78,8 +83,8 @@ def _get_path(value: Json, *path: str) -> Json:
 def token_service_account(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKey | None:
     """Return the key of the service account that a token Secret belongs to.
 
-    The token controller deletes a token Secret whose account does not exist. Return None for other objects, and for
-    tokens of the `default` account, which every namespace has.
+    That account must exist, or the token controller deletes the Secret. Return None for any other object, and for a
+    token of the `default` account, which every namespace has.
     """
     name = (
         _get_path(value, "metadata", "annotations", ACCOUNT_NAME_ANNOTATION)
@@ -95,7 +100,7 @@ def runs_pods(value: Mapping[str, Json]) -> bool:
 
 
 def describe_webhook_failure(webhook: str, configurations: Mapping[str, Iterable[Mapping[str, Json]]]) -> str:
-    """Return a message about an unresponsive webhook that names the configuration in which it is defined.
+    """Return a message that says that a webhook does not respond, and names the configuration that defines it.
 
     ``configurations`` holds the live webhook configurations, grouped by resource.
     """

@@ -10,6 +10,7 @@ from orchestrator.frozen import Frozen
 Json = Any
 
 HIDDEN_VALUE = "(hidden: --show-secrets)"
+"""The text that is shown instead of a Secret's value."""
 _BOOKKEEPING_FIELDS = ("managedFields", "resourceVersion", "generation")
 """The metadata fields that the API server updates when it writes an object."""
 

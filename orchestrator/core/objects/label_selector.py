@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from orchestrator.errors import UsageError
 
 LabelSelector = Callable[[Mapping[str, str]], bool]
+"""A function that takes an object's labels and returns whether they match."""
 
 _NAME = r"[A-Za-z0-9][-A-Za-z0-9_./]*"
 _TERM = re.compile(

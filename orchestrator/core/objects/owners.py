@@ -75,17 +75,17 @@ def with_owner_references(
     live_uids: Mapping[tuple[str, str], str],
     pending_uids: Collection[str],
 ) -> RecoveryItem:
-    """Return the item with its old references to those owners that still exist or are being recovered too.
+    """Return the item with its owner references from the snapshot, if those owners exist or are being recovered too.
 
-    A live object gets its references back in two cases: it has none, as after an interrupted recovery, or they point
-    to the old UIDs of recreated owners.
+    An object that already exists in the cluster gets its references back in only two cases. Either it has no
+    references, as after an interrupted recovery, or its references point to the old UIDs of recreated owners.
 
     Args:
         item: The planned recovery of the object.
         stored: The object in the snapshot.
         live: The API server's response to a GET for the object.
-        live_uids: The current UID of each existing owner, keyed by namespace and by its UID in the snapshot.
-        pending_uids: The UIDs in the snapshot of the objects that the recovery will create.
+        live_uids: The current UID of each existing owner, keyed by the dependent's namespace and the owner's old UID.
+        pending_uids: The old UIDs, from the snapshot, of the objects that the recovery will create.
     """
     if item.action is RecoveryAction.CONFLICT:
         return item
@@ -151,9 +151,9 @@ def order_dependents_first(items: Iterable[RecoveryItem]) -> list[RecoveryItem]:
 
 
 def attach_created_owners(item: RecoveryItem, new_uids: Mapping[str, str]) -> RecoveryItem:
-    """Return the item with references to those pending owners that have been created by now.
+    """Return the item with references to those of its ``pending_owners`` that the recovery has created so far.
 
-    ``new_uids`` maps the UID that each created object had in the snapshot to its new UID.
+    ``new_uids`` maps each created object's old UID, from the snapshot, to its new UID.
     """
     new_refs = [{**ref, "uid": new_uids[ref["uid"]]} for ref in item.pending_owners if ref["uid"] in new_uids]
     if not new_refs:
@@ -167,9 +167,10 @@ def attach_created_owners(item: RecoveryItem, new_uids: Mapping[str, str]) -> Re
 
 
 def managed_fields_to_restore(stored: Mapping[str, Json]) -> tuple[Mapping[str, Json], ...]:
-    """Return the managedFields to restore: those of an object that is managed by server-side apply, otherwise none.
+    """Return the managedFields of a snapshot's object if it is managed by server-side apply, or else an empty tuple.
 
-    Without them, the orchestrator would own every field, and the next apply that changes a value would conflict.
+    If these entries were not restored, the orchestrator would own every field, and the next apply that changes a value
+    would conflict.
     """
     entries = stored["metadata"].get("managedFields") or ()
     managers = tuple(entry for entry in entries if entry.get("subresource") != "status")

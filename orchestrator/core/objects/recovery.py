@@ -14,6 +14,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 ObjectsByKey = Mapping[ObjectKey, Mapping[str, Json]]
+"""Decoded Kubernetes objects, keyed by their resource, namespace and name."""
 
 CRDS, NAMESPACES = "customresourcedefinitions.apiextensions.k8s.io", "namespaces"
 VOLUME_CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
@@ -44,8 +45,8 @@ class RecoveryAction(StrEnum):
     CONFLICT = "in the way"  # the state of the cluster prevents the recovery
     RECREATED_BY_CONTROLLER = "made again"  # skipped, because the cluster recreates the object
     FINISHED = "ended"  # skipped, because finished work such as a completed Job would run again
-    EXCLUDED = "excluded"  # skipped, because objects of this resource are only recovered when they are named
-    UNREADABLE = "unreadable"
+    EXCLUDED = "excluded"  # skipped, because objects of this resource are recovered only if the user names them
+    UNREADABLE = "unreadable"  # skipped, because the snapshot's object cannot be decoded or no known API serves it
 
 
 WRITE_ACTIONS = (RecoveryAction.CREATE, RecoveryAction.REPLACE, RecoveryAction.RECONNECT)
@@ -63,9 +64,9 @@ class RecoveryItem:
         pending_owners: References, with their old UIDs, to owners that the recovery has yet to create.
         managed_fields: The managedFields to restore after the object is created.
         write_order: Among the objects of one resource, those with a lower number are written first.
-        changed_fields: The paths of the fields that are written differently from the snapshot.
-        is_waiting: The object can be written, but will not work until something that it needs is available.
-        was_encrypted: The object was encrypted at rest in the snapshot.
+        changed_fields: The paths of the fields whose written value differs from the value in the snapshot.
+        is_waiting: Whether the object can be written but will not work yet, such as a PVC whose volume is gone.
+        was_encrypted: Whether the object was encrypted at rest in the snapshot.
     """
 
     key: ObjectKey
@@ -100,7 +101,8 @@ class RecoveryPlan:
         unknown_fields: For each object, the fields that are omitted because they come from a newer Kubernetes.
         missing_dependencies: Maps each missing cluster-wide object to one selected object that needs it.
         cluster_check: A warning if the snapshot may come from another cluster, otherwise empty.
-        unselected_resources: The custom resources whose definition is selected, but none of whose objects are.
+        unselected_resources: The custom resources for which the user selected the CustomResourceDefinition but no
+            objects.
     """
 
     items: tuple[RecoveryItem, ...]
@@ -121,8 +123,8 @@ class RecoveryOutcome:
     """The result of carrying out a recovery plan.
 
     Attributes:
-        failed: The reason for each object that could not be written.
-        remarks: For each object that was written differently than planned, what the difference is.
+        failed: For each object that could not be written, the reason.
+        remarks: For each object that was not written exactly as planned, a description of the difference.
     """
 
     failed: Mapping[ObjectKey, str]

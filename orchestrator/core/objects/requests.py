@@ -26,8 +26,9 @@ def get_object_request(key: ObjectKey, api_version: str) -> ApiRequest:
 def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -> ApiRequest:
     """Return the request that creates, replaces or patches the item's object.
 
-    Unless ``dry_run_namespace`` is None, the request is a dry run. An empty string runs it in the object's own
-    namespace. Any other value names a substitute, for objects whose own namespace does not exist yet.
+    If ``dry_run_namespace`` is None, the request really writes. If it is an empty string, the request is a dry run in
+    the object's own namespace. Any other value is the namespace to use for the dry run instead, which is needed if the
+    object's own namespace does not exist yet.
     """
     key, value = item.key, item.value
     if dry_run_namespace and key.namespace:
@@ -42,7 +43,7 @@ def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -
         return ApiRequest("PUT", path + options, value)
     if item.action is RecoveryAction.RECONNECT:
         return ApiRequest("PATCH", path + options, value, MERGE_PATCH)
-    if (key.resource, key.name) == ("serviceaccounts", "default"):  # a controller creates it with the namespace
+    if (key.resource, key.name) == ("serviceaccounts", "default"):  # every new namespace gets this account
         return ApiRequest("PATCH", f"{path}{options}&force=true", value, APPLY_PATCH)
     return ApiRequest("POST", collection + options, value)
 
@@ -89,6 +90,9 @@ def is_write_conflict(response: ApiResponse) -> bool:
 
 
 def rejection_message(item: RecoveryItem, response: ApiResponse) -> str:
-    """Return the API server's reason for rejecting a write. If the object is secret, quoted values are cut off."""
+    """Return the API server's reason for rejecting a write.
+
+    If the object's data is secret, the message is cut off before the first value that it quotes.
+    """
     message = response.message
     return message.partition("Invalid value")[0].rstrip(": ") if item.is_secret else message

@@ -46,11 +46,11 @@ Source: pkg/registry in kubernetes/kubernetes.
 
 
 def resolve_resource(word: str, resources: Collection[str]) -> str:
-    """Return the resource in ``resources`` that a name typed by the user refers to.
+    """Return the resource in ``resources`` that the user means by ``word``.
 
-    The name may be a plural, a singular, a kind or a short name, with or without its API group. Built-in resources
-    take precedence. Raises UsageError if the name is ambiguous, or if nothing matches; the error then suggests the
-    closest resource.
+    The word may be a plural, a singular, a kind or a short name, with or without its API group. Built-in resources take
+    precedence. Raises UsageError if the word is ambiguous or matches nothing. If it matches nothing, the error suggests
+    the closest resource.
     """
     kind, _, group = word.lower().partition(".")
     base_name = RESOURCE_ALIASES.get(kind, kind)

@@ -12,6 +12,7 @@ from orchestrator.core.objects.served_versions import convert_crd_to_v1
 Json = Any
 
 MASKED_VALUE = "set --show-secrets to see it"
+"""The text that is shown instead of a Secret's value."""
 _AUTHOR_METADATA = ("name", "namespace", "labels", "annotations")
 """The metadata fields that an object's author writes. The cluster writes all others."""
 _SERVER_METADATA = (
@@ -45,6 +46,7 @@ Annotations and Taints"."""
 ACCOUNT_CREDENTIAL_TYPE = "kubernetes.io/service-account-token"
 """The type of a Secret that holds a service account's token."""
 ACCOUNT_NAME_ANNOTATION = "kubernetes.io/service-account.name"
+"""The annotation in which a token Secret names its service account."""
 _ACCOUNT_MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
 """The directory in which a pod's service account token is mounted."""
 _TOKEN_SUFFIX = re.compile(r"-token-[bcdfghjklmnpqrstvwxz2456789]{5}")
@@ -60,7 +62,10 @@ def built_in_kind(value: Mapping[str, Json]) -> str:
 
 
 def is_generated_token(name: str, account: str) -> bool:
-    """Return whether ``name`` is that of a token Secret that Kubernetes before 1.24 generated for ``account``."""
+    """Return whether a Secret's name shows that Kubernetes generated it as a token for the service account.
+
+    Kubernetes generated such Secrets before version 1.24.
+    """
     return _TOKEN_SUFFIX.fullmatch(name.removeprefix(account)) is not None
 
 
@@ -103,7 +108,7 @@ def manifest_for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
 def manifest_for_create(value: Mapping[str, Json], *, with_status: bool = False) -> dict[str, Json]:
     """Return the object as `recover` creates it: the result of ``manifest_for_apply`` plus some more metadata.
 
-    The last-applied annotation is kept because the next `kubectl apply` compares with it. Finalizers are kept so that
+    The last-applied annotation is kept because the next `kubectl apply` needs it. Finalizers are kept so that
     a Kubernetes operator can still clean up when the object is deleted. ``with_status`` also keeps the status.
     """
     manifest, stored_metadata = manifest_for_apply(value), value["metadata"]
@@ -119,9 +124,9 @@ def manifest_for_create(value: Mapping[str, Json], *, with_status: bool = False)
 
 
 def changed_fields(stored: Mapping[str, Json], written: Mapping[str, Json]) -> tuple[str, ...]:
-    """Return the paths of the fields in which the object to be written differs from the one in the snapshot.
+    """Return the paths of the fields in which the object to be written differs from the object in the snapshot.
 
-    The status, the API version and the metadata that is set anew on every created object are ignored.
+    The comparison ignores the status, the API version, and the metadata that the API server sets on every new object.
     """
     old, new = (
         {**_without(value, "status", "apiVersion"), "metadata": _without(value["metadata"], *_SERVER_METADATA)}
@@ -130,7 +135,7 @@ def changed_fields(stored: Mapping[str, Json], written: Mapping[str, Json]) -> t
     if old == new:
         return ()
     if stored.get("kind") == "Namespace":
-        old.pop("spec", None)  # its only field is the finalizer that every namespace gets
+        old.pop("spec", None)  # a namespace's spec holds only the finalizer that every namespace gets
     for value in (old, new):
         value["metadata"].setdefault("annotations", {})
     return tuple(change.path for change in diff_fields(old, new))

@@ -1,6 +1,7 @@
 """Convert stored objects to an API version that the API server serves.
 
-An API server may store objects in an older version than it serves, so that the previous release can still read them.
+An API server may store objects in an older version than it serves, so that the previous Kubernetes release can
+still read them.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ def _convert_columns(version: Mapping[str, Json]) -> dict[str, Json]:
 def has_inline_status(definition: Mapping[str, Json], api_version: str) -> bool:
     """Return whether a custom object's status is written together with the object.
 
-    That is the case if its version in the CustomResourceDefinition has no status subresource.
+    That is the case if the CustomResourceDefinition has no status subresource for the object's ``api_version``.
     """
     versions = convert_crd_to_v1(definition)["spec"]["versions"]
     name = api_version.rpartition("/")[2]

@@ -44,10 +44,13 @@ def services_by_address(services: Iterable[Mapping[str, Json]]) -> dict[str, str
 def with_old_addresses(
     item: RecoveryItem, stored: Mapping[str, Json], live: ApiResponse, taken: Mapping[str, str]
 ) -> RecoveryItem:
-    """Return the item of a Service with the IP addresses and node ports that it has in the snapshot.
+    """Return a Service's recovery item with the IP addresses and node ports that the Service has in the snapshot.
 
-    A Service that will be created omits those that are ``taken``, which is the result of ``services_by_address``.
-    A Service that already exists is not changed, but gets a remark if its cluster IPs differ from the snapshot's.
+    ``stored`` is the Service in the snapshot, and ``live`` is the API server's response to a GET for the Service.
+    ``taken`` has the addresses and ports that are in use, as ``services_by_address`` returns them.
+
+    A Service that will be created omits the addresses and ports that are taken. A Service that already exists is not
+    changed, but its item gets a remark if its cluster IPs differ from the snapshot's.
     """
     spec = stored.get("spec") or {}
     if item.action is not RecoveryAction.CREATE:
@@ -67,7 +70,7 @@ def with_old_addresses(
 
 
 def without_rejected_address(item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
-    """Return the item of a Service without the IP address or node port that the API server rejected.
+    """Return a Service's recovery item without the IP address or node port that the API server rejected.
 
     Return None if the response is not such a rejection.
     """

@@ -47,11 +47,15 @@ _EXCLUDED_RESOURCES = (
     "restores.velero.io",
     "volumeattachments",
 )
+"""The resources whose objects are recovered only if the user names them."""
 _FINISH_TIME_FIELDS = ("completionTime", "completionTimestamp", "finishedAt")
 _COMPLETED_PHASES = ("Complete", "Completed", "Finished", "PartiallyFailed", "Succeeded")
 _FAILED_PHASES = ("Error", "Failed", "FailedValidation")
 _TASK_KIND_SUFFIXES = ("Backup", "Job", "Restore", "Run", "Task", "Workflow")
-"""Suffixes of the kinds whose failure is final. Other failed objects, such as databases, are still needed."""
+"""Suffixes of the kinds that represent one-off tasks, for which a failure is final.
+
+A failed object of any other kind, such as a database, is still needed.
+"""
 _LONG_LIVED_KINDS = ("Canary", "ClusterServiceVersion", "DataVolume", "Rollout")
 """Kinds from Flagger, OLM, KubeVirt and Argo that report success while they are still in use."""
 
@@ -61,9 +65,11 @@ def objects_to_skip(
 ) -> dict[ObjectKey, RecoveryAction]:
     """Return the objects to skip, each with the action that says why.
 
-    An object is only left to its controller if that controller is in the cluster or among ``values``. Otherwise
-    nothing would recreate the object. ``live_owners`` holds the namespace and the snapshot UID of each owner that is
-    in the cluster. If it is None, all owners are assumed to exist.
+    ``values`` are the objects that are selected for recovery. An object that has a controller is skipped only if that
+    controller is in the cluster or among ``values``, because otherwise nothing would recreate the object.
+
+    ``live_owners`` identifies each owner that is in the cluster by its namespace and the UID that it had in the
+    snapshot. If ``live_owners`` is None, all owners are assumed to exist.
     """
     uids = {value["metadata"].get("uid") for value in values.values()}
     paused_uids = {
@@ -107,7 +113,8 @@ def _is_paused(deployment: Mapping[str, Json]) -> bool:
 def _is_generated(key: ObjectKey, value: Mapping[str, Json]) -> bool:
     """Return whether the control plane creates the object even though it has no owner."""
     if (key.resource, key.name) == ("serviceaccounts", "default"):
-        manifest = manifest_for_apply(value)  # nothing recreates additions such as image pull secrets
+        # The control plane recreates only the bare account, without additions such as image pull secrets.
+        manifest = manifest_for_apply(value)
         return {*manifest, *manifest["metadata"]} <= {"apiVersion", "kind", "metadata", "name", "namespace"}
     if key.resource == "secrets" and value.get("type") == ACCOUNT_CREDENTIAL_TYPE:
         return is_generated_token(
@@ -136,7 +143,8 @@ def is_finished_work(value: Mapping[str, Json]) -> bool:
 def _is_custom(value: Mapping[str, Json]) -> bool:
     """Return whether an object whose API group contains a dot is treated as a custom resource.
 
-    The groups under k8s.io are not, except for volume snapshots: only that group has objects that finish.
+    The groups under k8s.io count as built-in, because their objects never represent finished work. The exception is the
+    group of volume snapshots.
     """
     group = str(value.get("apiVersion", "")).partition("/")[0]
     return not group.endswith(".k8s.io") or group == "snapshot.storage.k8s.io"

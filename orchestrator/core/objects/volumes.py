@@ -18,14 +18,17 @@ _DATA_SOURCE_FIELDS = ("volumeName", "dataSource", "dataSourceRef")
 
 
 def requested_volume(item: RecoveryItem) -> str:
-    """Return the name of the volume that a PVC to be created refers to, or an empty string for any other item."""
+    """Return the name of the requested volume if the item creates a PVC, or else an empty string."""
     if item.key.resource != VOLUME_CLAIMS or item.action is not RecoveryAction.CREATE:
         return ""
     return str((item.value.get("spec") or {}).get("volumeName") or "")
 
 
 def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
-    """Return the name of the volume that a live PVC refers to but is not bound to, or else an empty string."""
+    """Return the name of the requested volume if the item's PVC exists but is not bound, or else an empty string.
+
+    ``live`` is the API server's response to a GET for the PVC.
+    """
     if (
         item.key.resource != VOLUME_CLAIMS
         or not live.is_success
@@ -38,11 +41,13 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
 def plan_volume_binding(
     claim: RecoveryItem, live: ApiResponse, stored: Mapping[str, Json] | None, *, allow_empty: bool
 ) -> tuple[RecoveryItem, ...]:
-    """Return the items that bind a PVC to its old volume: the volume's item, if one is needed, and then the PVC's.
+    """Return the recovery items that bind the PVC ``claim`` to its old volume.
 
-    ``live`` is the API server's response to a GET for the volume, and ``stored`` is the volume in the snapshot. A
-    deleted volume is recreated only if its reclaim policy was Retain, so that its disk should still exist. Otherwise
-    the PVC stays pending, or gets a new, empty volume if ``allow_empty`` is set.
+    The volume's item comes first, if one is needed, and the PVC's item comes last. ``live`` is the API server's
+    response to a GET for the volume, and ``stored`` is the volume in the snapshot.
+
+    A deleted volume is recreated only if its reclaim policy was Retain, because only then should its disk still exist.
+    With any other policy, the PVC stays pending, or gets a new, empty volume if ``allow_empty`` is set.
     """
     name = requested_volume(claim)
     key = ObjectKey(VOLUMES, "", name)
