@@ -5,11 +5,13 @@ OrchestratorError                      1   failed, nothing changed on any host
 ├── UnreachableError                   4   a host does not respond, or its host key changed
 ├── NotConfirmedError                  5   not confirmed; plan stale or already used
 ├── HaltedError                       10   partly applied; `resume` continues
-├── LockedError                       11   another run holds the cluster, or this one was fenced
+├── LockedError                       11   another run has locked the cluster, or a newer attempt took over this run
 ├── LoginError                        12   login or sudo refused
-├── UnprovenError                     20   applied, but not proven
-├── UsageError                        64   flags, inventory, missing file
+├── UnprovenError                     20   applied, but the result could not be verified
+├── UsageError                        64   invalid options or inventory, or a missing file
 └── InterruptedRunError    129, 130, 143   a signal interrupted the command
+
+A run is one execution of a plan, such as a restore. Each command that starts or resumes the run is an attempt.
 """
 
 from __future__ import annotations
@@ -24,10 +26,10 @@ from typing import Literal
 class NextStep:
     """The command that an error suggests running next. It must work exactly as printed.
 
-    The CLI adds what only it knows: the path of the inventory, and the arguments that the operator typed.
+    The CLI later supplies the path of the inventory and the arguments that the operator typed; see `to_shell`.
 
     Attributes:
-        words: The command and its arguments or, for a retry, the options to add.
+        words: The command and its arguments. For a retry, these are only the options to add.
         kind: "program" for an external command, "ours" for an orchestrator command on the same inventory, and "again"
             for a retry of the command that failed.
     """
@@ -36,13 +38,13 @@ class NextStep:
     kind: Literal["program", "ours", "again"]
 
     def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
-        """Return the command as a shell line, or an empty string if it needs an inventory and there is none.
+        """Return the command as a shell line. Return an empty string if it needs an inventory but has none.
 
         ``typed`` holds the arguments of the command that failed.
         """
         if self.kind == "again":
             return shlex.join(("orchestrator", *typed, *self.words))
-        program, *words = self.words  # an external command is not quoted, because it may be a shell variable
+        program, *words = self.words  # an external command's name is not quoted: it may be a shell variable
         if self.kind == "program":
             return f"{program} {shlex.join(words)}"
         return shlex.join(("orchestrator", *program.split(), "-i", inventory, *words)) if inventory else ""
@@ -67,10 +69,10 @@ class OrchestratorError(Exception):
     """A failure, shown to the operator as `error: ...` and, if there is a command to suggest, `next: ...`.
 
     Attributes:
-        message: What failed, where and why. If no command can fix the problem, it also says what to do.
+        message: What failed, where and why. If no command can fix the problem, the message also says what to do.
         next_step: The command to suggest, if any.
-        details: The path of a file on the laptop with more information, or empty.
-        down: For each host, the components that runs have stopped and not restarted. None if that is not yet known.
+        details: The path of a file on the laptop (the operator's machine) with more information, or an empty string.
+        down: For each host, the components that a run has stopped and not restarted. None if this is not yet known.
     """
 
     exit_code = 1
@@ -102,13 +104,13 @@ class NotConfirmedError(OrchestratorError):
 
 
 class HaltedError(OrchestratorError):
-    """The run stopped partway, for example at a barrier that did not pass. It can be resumed."""
+    """The run stopped partway, for example because the check at the end of a phase failed. The run can be resumed."""
 
     exit_code = 10
 
 
 class LockedError(OrchestratorError):
-    """Another run holds the cluster, or a newer attempt has taken over from this one."""
+    """Another run has locked the cluster, or a newer attempt of the same run has taken over."""
 
     exit_code = 11
 
@@ -120,7 +122,7 @@ class LoginError(OrchestratorError):
 
 
 class UnprovenError(OrchestratorError):
-    """The restore was applied, but a member could not be proven to be restored."""
+    """The restore was applied, but it could not be verified that every etcd member has the snapshot's data."""
 
     exit_code = 20
 

@@ -1,4 +1,7 @@
-"""Read the files that this program stores, whichever release wrote them."""
+"""Read the JSON files that this program stores, whichever release wrote them.
+
+Each file has a format number under the key `format`. The number rises when the file's structure changes.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ Model = TypeVar("Model", bound=BaseModel)
 
 
 class FormatError(ValueError):
-    """A stored file cannot be read. The message completes the sentence "It is ..."."""
+    """A stored file cannot be read. The message completes the sentence "The file is ...", as in "not valid JSON"."""
 
 
 class NewerFormatError(FormatError):

@@ -6,7 +6,7 @@ from typing import Annotated, Any
 from pydantic import BaseModel, ConfigDict, PlainSerializer
 
 HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="json")]
-"""The result of etcd's HashKV. JSON stores it as a string, like IDs and other hashes, because it is not a quantity."""
+"""The result of etcd's HashKV. It is not a quantity, so it is written to JSON as a string, like IDs and hashes."""
 
 
 class Frozen(BaseModel):

@@ -1,20 +1,21 @@
-"""Estimate how much memory parsing a host's output may take, before it is parsed.
+"""Estimate how much memory it may take to parse a host's output, before the output is parsed.
 
-A limit on the size is not enough. `{},` has three bytes, but takes 3 kB as a pydantic model with its validation errors.
-A single emoji makes every character of a string, and of each copy of it, take four bytes.
+Limiting the size of the output is not enough. The text `{},` has three bytes, but takes 3 kB as a pydantic model with
+its validation errors. If a string contains a single emoji, Python stores every character of the string in four bytes,
+and does so again in each copy.
 
-The costs are those of CPython 3.11 and pydantic 2. tests/integration/test_bombs.py checks that the parsers stay within
-them, and that the output of the largest clusters stays below the limit.
+The estimates are for CPython 3.11 and pydantic 2. tests/integration/test_bombs.py checks that the parsers stay within
+the estimates, and that the output of the largest clusters stays below the limit.
 """
 
 MAX_PARSE_MEMORY_BYTES = 80 << 20
-"""The memory limit for parsing one output. Together with the program itself, that is below 150 MB."""
+"""The memory limit for parsing one output. With this limit, the whole process stays below 150 MB."""
 MEMORY_LIMIT_MESSAGE = f"its output would take more than {MAX_PARSE_MEMORY_BYTES >> 20} MiB of memory"
 
 _BYTES_PER_CHARACTER, _BYTES_PER_WORD, _BYTES_PER_GROUP = 8, 64, 300
 _BYTES_PER_MODEL, _BYTES_PER_FIELD = 3500, 400
-# A text's outline has a space for each word separator, a newline for each group (a line, JSON array or JSON object),
-# and an "a" for every other byte.
+# `_OUTLINE_TABLE` reduces a text to an outline in which words and groups are easy to count. A group is a line, a JSON
+# array or a JSON object. A word separator becomes a space, the start of a group a newline, and any other byte an "a".
 _SEPARATORS = {**dict.fromkeys(b"\0\t\x1f ,./:;=\\\"'", " "), **dict.fromkeys(b"\n\v\f\r\x1c\x1d\x1e[{", "\n")}
 _OUTLINE_TABLE = "".join(_SEPARATORS.get(byte, "a") for byte in range(256)).encode()
 _FOUR_BYTE_LEADS = range(0xF0, 0xF5)  # the first bytes of characters beyond U+FFFF, in UTF-8
@@ -34,7 +35,7 @@ def estimate_parse_memory(text: bytes) -> int:
 def estimate_model_memory(text: bytes) -> int:
     """Estimate the bytes of memory needed to validate JSON with a pydantic model, even if every part is invalid.
 
-    The estimate holds only if the JSON is parsed before it is validated, because pydantic's `validate_json` copies its
-    input into each error.
+    The estimate is valid only if the JSON is parsed first and validated afterwards. pydantic's `validate_json` does
+    both at once, and copies its input into each error.
     """
     return estimate_parse_memory(text) + text.count(b"{") * _BYTES_PER_MODEL + text.count(b",") * _BYTES_PER_FIELD

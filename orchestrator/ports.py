@@ -1,6 +1,14 @@
-"""The interfaces through which the engine and the use cases do I/O.
+"""The interfaces through which the engine (which executes plans) and the commands do I/O.
 
-The adapters implement them for real hosts and stores. The simulator in the tests has its own implementations.
+The adapters implement these interfaces for real hosts and stores. The simulator in the tests implements them too.
+
+These terms are used below:
+
+- The *laptop* is the machine on which the operator runs this program.
+- A *run* is one execution of a plan. Each command that starts or resumes the run is a new, numbered *attempt*.
+- A plan consists of *phases*, and a phase consists of named *steps* on hosts.
+- An *action* is the command with which a step changes a host. A *query* is a command that only reads.
+- A host *fences* an attempt by rejecting its actions, once a newer attempt has taken over.
 """
 
 from __future__ import annotations
@@ -40,7 +48,7 @@ class PushSource(Protocol):
 
 
 class BackupStore(Protocol):
-    """A location that stores backups, each with a metadata file. All methods raise OrchestratorError on failure."""
+    """A location that stores backups, each with a metadata file. Every method raises OrchestratorError on failure."""
 
     @property
     def progress_label(self) -> str:
@@ -55,7 +63,10 @@ class BackupStore(Protocol):
         ...
 
     async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
-        """Store an additional file of a backup under the name ``file``, as `store` does, and return its address."""
+        """Store a backup's extra file, such as its secrets archive, under the name ``file``. Return its address.
+
+        Like `store`, this method uploads the local file ``part``. The stored bytes must match ``expected``.
+        """
         ...
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
@@ -63,7 +74,7 @@ class BackupStore(Protocol):
         ...
 
     async def remove(self, file: str) -> None:
-        """Delete a backup file, and then the files that belong to it."""
+        """Delete a backup file, and then its metadata file and its secrets archive."""
         ...
 
 
@@ -85,8 +96,8 @@ class StoredSnapshot(Protocol):
 class Remote(Protocol):
     """A connection to one host. Except in `read`, a host's failures are returned as values and never raised.
 
-    An action runs at most once per step and attempt, independently of the connection. Requesting it again attaches to
-    the running action, or returns its recorded outcome.
+    An action runs at most once per step and attempt, and keeps running if the connection breaks. A second request for
+    the same action attaches to the running process, or returns the recorded outcome.
     """
 
     @property
@@ -98,7 +109,10 @@ class Remote(Protocol):
         ...
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
-        """Start an action detached and under the host's lock, or attach to it, and wait for its outcome."""
+        """Start an action, or attach to it if it has already started, and wait for its outcome.
+
+        The action runs detached from the connection, and holds the host's lock.
+        """
         ...
 
     async def run_actions(
@@ -114,17 +128,18 @@ class Remote(Protocol):
     async def push(
         self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> ActionOutcome:
-        """Copy a file to ``path`` on the host. It gets that name only once it is complete and matches ``sha256``."""
+        """Copy a file to ``path`` on the host. The copy gets that name only once it is complete and has ``sha256``."""
         ...
 
     def read(self, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
-        """Yield the bytes of a file. Raises HostReadError if it cannot be read completely or exceeds ``max_bytes``."""
+        """Yield a file's bytes. Raises HostReadError if the file is not fully readable or exceeds ``max_bytes``."""
         ...
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
-        """Wait for the actions of older attempts, keep those attempts from starting more, and return the markers.
+        """Take over the host for this attempt, and return the recorded state of the run's actions there.
 
-        From then on, a heartbeat shows other laptops that this attempt is alive.
+        This method waits for up to ``wait_s`` until no action is running, and then fences all older attempts. From then
+        on, a heartbeat shows other laptops that this attempt is alive.
         """
         ...
 
@@ -142,7 +157,7 @@ class Connections:
 
     Attributes:
         remotes: The open connections, by host name.
-        failures: The failed login of each other host, by host name.
+        failures: The error of each host whose login failed, by host name.
     """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
@@ -154,7 +169,7 @@ class Connections:
         return self.remotes.keys() | self.failures.keys()
 
     async def query(self, host: str, command: Command) -> Output:
-        """Run a read-only command on the host, or return the failure of its login."""
+        """Run a read-only command on the host. If the login to the host failed, return that failure instead."""
         return self.failures[host] if host in self.failures else await self.remotes[host].query(command)
 
 
@@ -163,6 +178,9 @@ class TransferJob:
     """One file to copy to several hosts.
 
     Attributes:
+        source: The content of the file.
+        sha256: The hash that every copy must have.
+        attempt: The attempt on whose behalf the file is copied.
         paths: The file's path on each host: the destination on a receiver, or the existing file on a sender.
     """
 
@@ -180,7 +198,10 @@ class TransferObserver(Protocol):
         ...
 
     def on_finished(self, host: str, outcome: ActionOutcome) -> None:
-        """Report that the host has the whole file or has failed for good. This is not called for a broken stream."""
+        """Report that the host has the whole file or has failed permanently.
+
+        This method is not called for a broken stream, because that transfer can be resumed.
+        """
         ...
 
     def on_link_failed(self, sender: str, receiver: str, reason: str) -> None:
@@ -198,7 +219,7 @@ class FileDistributor(Protocol):
     async def received_bytes(self, host: str, job: TransferJob) -> int | ActionOutcome:
         """Return how many verified bytes of the file the host has.
 
-        Return an outcome instead if the host has the whole file, has fenced this attempt or is unreachable.
+        Return an outcome instead if the host has the whole file, has fenced this attempt, or is unreachable.
         """
         ...
 
@@ -226,7 +247,7 @@ class TaskLostError(Exception):
 
 
 class Executor(Protocol):
-    """A runner for the per-cluster tasks of a fleet, either in local processes or on other machines."""
+    """Runs the tasks of a `fleet` command, one per cluster, either in local processes or on other machines."""
 
     @property
     def is_local(self) -> bool:
@@ -234,9 +255,10 @@ class Executor(Protocol):
         ...
 
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
-        """Run a task and return its result. A remote executor picks a machine in ``zone``, if one is given.
+        """Run a task and return its result. Both are serialized as text.
 
-        Raises TimeoutError after ``limit_s``, and TaskLostError if the task produces no result.
+        If ``zone`` is given, a remote executor picks a machine in that network zone. Raises TimeoutError after
+        ``limit_s``, and TaskLostError if the task produces no result.
         """
         ...
 
@@ -289,13 +311,16 @@ class Reporter(Protocol):
         """Announce that a phase starts on these hosts."""
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
-        """Show the state of a step on a host: "acting", "waiting", "done", "already" (done earlier) or "failed"."""
+        """Show the state of a step on a host: "acting" (running), "waiting", "done", "already" or "failed".
+
+        "already" means that the step had been done before, so it did not run again.
+        """
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Show how much of a file a host has received."""
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        """Show why a phase is still waiting at its barrier, with one reason per host."""
+        """Show why the phase's barrier (the check that ends the phase) has not passed, with one reason per host."""
 
     def note(self, text: str) -> None:
         """Show a message to the operator."""

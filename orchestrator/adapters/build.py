@@ -14,7 +14,7 @@ from orchestrator.adapters.templates import read_templates
 def build_id() -> str:
     """Return a digest of the source code, the Kubernetes schema table and the templates.
 
-    A checkout, its wheel and its pex file have the same digest.
+    The digest is the same for a checkout and for the wheel and the pex file that are built from it.
     """
     package = Path(orchestrator.__file__).parent
     paths = (*package.rglob("*.py"), *package.rglob("kubernetes_schema.json"))

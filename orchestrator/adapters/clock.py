@@ -1,4 +1,4 @@
-"""The laptop's clock."""
+"""The clock of the machine that runs this program."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The debug log that every command writes on the laptop."""
+"""The debug log that every command writes on the operator's machine."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import platformdirs
 
 _MAX_LOG_FILES = 50
 _SECRETS = re.compile(r"(?<=://)[^/\s@]*:[^/\s@]*(?=@)|(?<=\?)\w[\w-]*=\S+|AGE-SECRET-KEY-\w+|-----BEGIN .*", re.DOTALL)
-"""Secrets that an operator may type: a password or signature in a URL, or a private key in place of a public one."""
+"""Matches secrets that an operator may type: a password or signature in a URL, or a private key given by mistake."""
 
 _logger = logging.getLogger("orchestrator")
 

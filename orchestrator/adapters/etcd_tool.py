@@ -1,4 +1,4 @@
-"""Detect the version of an etcd, etcdctl or etcdutl binary on the laptop."""
+"""Detect the version of a local etcd, etcdctl or etcdutl binary."""
 
 from __future__ import annotations
 

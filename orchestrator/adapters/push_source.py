@@ -1,4 +1,7 @@
-"""Implementations of ``ports.PushSource``: a file on the laptop, bytes in memory, or a file on another host."""
+"""Content that can be pushed (uploaded) to a host: a local file, bytes in memory, or a file on another host.
+
+Each class implements ``ports.PushSource``.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ MAX_INLINE_BYTES = 512 * 1024
 
 
 class FileSource:
-    """A file on the laptop. It must not change during a push; the final sha256 check would detect a change."""
+    """A local file. If the file changes during a push, the final sha256 check fails."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -39,7 +42,7 @@ class FileSource:
     async def sha256(self, length: int) -> str:
         """Return the sha256 of the first ``length`` bytes.
 
-        The result is cached, because several hosts need the hash of the same length.
+        The result is cached, because the same length is often requested for several hosts.
         """
         if length not in self._sha256_by_length:
             self._sha256_by_length[length] = await asyncio.to_thread(self._hash_prefix, length)
@@ -67,7 +70,7 @@ class BytesSource:
 
     @property
     def inline_text(self) -> str:
-        """The content as text if it fits into a single SSH call, or else an empty string.
+        """The content as text, or an empty string if the content is not text or does not fit into a single SSH call.
 
         Pushing such text takes one round trip instead of four.
         """
@@ -88,7 +91,7 @@ class BytesSource:
 
 
 class RemoteSource:
-    """A file on another host, relayed through the laptop without being stored there.
+    """A file on another host. Its bytes pass through this machine without being stored here.
 
     ``head_script`` is the text of `head.sh`, which hashes the start of a file. ``sha256`` is the hash of the whole
     file, if it is already known.

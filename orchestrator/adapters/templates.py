@@ -1,4 +1,4 @@
-"""Find and read the templates that ship with the package."""
+"""Find and read the templates that ship with the package: the shell scripts for hosts, and the texts of reports."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _PACKAGE = Path(orchestrator.__file__).parent
 def bundled_directory(name: str) -> Path:
     """Return the path of the bundled directory `templates` or `inventories`.
 
-    It is inside the package in an installation, and next to the package in a checkout.
+    In an installation, the directory is inside the package. In a checkout, it is next to the package.
     """
     installed = _PACKAGE / name
     return installed if installed.is_dir() else _PACKAGE.parent / name

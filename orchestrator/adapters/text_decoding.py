@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def detect_encoding(content: bytes) -> str:
-    """Return the codec name: UTF-16 if the content has that byte order mark (as from PowerShell), otherwise UTF-8."""
+    """Return the codec's name: UTF-16 if the content has a UTF-16 byte order mark (from PowerShell), or else UTF-8."""
     return "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
 
 

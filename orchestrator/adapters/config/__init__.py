@@ -1,1 +1,1 @@
-"""Read the operator's inventory and fleet files."""
+"""Read the operator's inventories (the hosts of one cluster) and fleet files (lists of inventories)."""

@@ -30,7 +30,7 @@ _CONFIG_SETTINGS = {
     "ansible_ssh_common_args": ("ssh_connection", "ssh_common_args", "ANSIBLE_SSH_COMMON_ARGS"),
     "ansible_ssh_extra_args": ("ssh_connection", "ssh_extra_args", "ANSIBLE_SSH_EXTRA_ARGS"),
 }
-"""For each inventory variable: the ansible.cfg section and key, and the environment variable, that set its default."""
+"""Where the default of each inventory variable is set: (ansible.cfg section, ansible.cfg key, environment variable)."""
 # Without these settings, Ansible runs an executable inventory as a script, and only warns about a partly parsed file.
 _STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
 
@@ -38,8 +38,8 @@ _STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_U
 def run_ansible_inventory(path: Path) -> object:
     """Return the parsed output of `ansible-inventory --list`.
 
-    Return None if Ansible is not installed or is known to misread the file. Raises ValueError if the command fails,
-    for example because it cannot open a vault.
+    Return None if Ansible is not installed, if the path is not a regular file, or if the file has a byte order mark,
+    which Ansible misreads. Raises ValueError if the command fails, for example because it cannot open a vault.
     """
     binary = shutil.which("ansible-inventory")
     if not binary or not path.is_file():
@@ -108,7 +108,10 @@ def _read_variables(path: Path, warnings: list[str]) -> Variables:
 
 
 def add_ansible_cfg_defaults(inventory: AnsibleInventory, directory: Path) -> list[str]:
-    """Add the defaults from the ansible.cfg that Ansible would use, and return a warning if it cannot be read."""
+    """Add to the inventory the defaults from the environment and from the ansible.cfg that Ansible would use.
+
+    ``directory`` contains the inventory file. Return a list with one warning if ansible.cfg cannot be read.
+    """
     inventory.defaults["inventory_dir"] = str(directory)
     parser = configparser.ConfigParser(inline_comment_prefixes=(";",), interpolation=None)
     path, warnings = _find_ansible_cfg(), []

@@ -1,6 +1,6 @@
-"""Convert other tools' files into inventories.
+"""Convert other tools' host lists, such as Ansible inventories, into this program's inventories.
 
-A draft is the intermediate form: the hosts and settings that could be extracted from such a file.
+A draft is the intermediate form. It holds the hosts and settings that could be extracted from the other tool's file.
 """
 
 import os
@@ -31,9 +31,10 @@ from orchestrator.errors import UsageError, suggest_external
 
 
 def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Inventory:
-    """Load an Ansible inventory directly, without converting it with `init` first.
+    """Load an Ansible inventory directly, without first converting it with `orchestrator init`.
 
-    ``note`` is called with a message for each part that is ignored. Raises UsageError.
+    ``text`` is the content of the file. ``note`` is called with a message for each part of the file that is ignored.
+    Raises UsageError.
     """
     draft, unknown_addresses = read_ansible(path, text, "", use_ansible_inventory=False)
     if unknown_addresses:
@@ -44,14 +45,15 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
         )
     for warning in draft.left_out:
         note(f"left out of {path}: {warning}")
-    # Reset the policies: the operator has to decide what happens to volumes.
+    # Drop the draft's policies, because only the operator can decide what a restore does with volumes.
     return load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
 
 
 def load_draft(draft: Draft, source: str) -> Inventory:
     """Convert a draft to an inventory, as if it had been written to a file and loaded from there.
 
-    Raises UsageError if the draft is invalid. The message has no line numbers, because there is no such file.
+    ``source`` names the draft's origin in error messages. Raises UsageError if the draft is invalid. The message has no
+    line numbers, because the draft was never written to a file.
     """
     try:
         return parse_inventory(read_yaml(render_draft(draft, read_templates())), "draft", DISTROS)
@@ -63,8 +65,9 @@ def load_draft(draft: Draft, source: str) -> Inventory:
 def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: bool) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a message for each host whose address is unknown.
 
-    With ``use_ansible_inventory``, the output of `ansible-inventory` is preferred. Our own parser still reads the file
-    first, because Ansible does not limit the size of its input. Raises UsageError.
+    ``text`` is the content of the file, and ``name`` is the name to give the cluster. With ``use_ansible_inventory``,
+    the output of `ansible-inventory` is preferred. Our own parser still reads the file first, because Ansible does not
+    limit the size of its input. Raises UsageError.
     """
     data, directory = read_yaml(text, as_ansible=True).data, path.absolute().parent
     try:
@@ -90,8 +93,8 @@ def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: boo
 def with_absolute_paths(draft: Draft, directory: Path) -> Draft:
     """Return the draft with its relative paths made absolute.
 
-    A path is resolved from the working directory if it exists there, as the other tool would do. Otherwise it is
-    resolved from ``directory``, which contains that tool's file.
+    If a path exists relative to the working directory, it is resolved from there, as the tool that owns the imported
+    file would do. Any other path is resolved from ``directory``, which contains the imported file.
     """
 
     def resolve_name(name: str) -> str:

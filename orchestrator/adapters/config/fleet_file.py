@@ -1,4 +1,8 @@
-"""Load a fleet file and find the inventories that it lists."""
+"""Load a fleet file and find the inventories that it lists.
+
+A fleet file describes many clusters. It consists of groups, each with a list of inventories and the labels and backup
+settings that those clusters share.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,8 @@ _SUFFIXES = (".yml", ".yaml")
 def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
     """Read a fleet file and return its clusters, one for each inventory.
 
-    An inventory that several groups list belongs to the first of them. A name that matches no file stays in the
-    result, so that the error is reported when that inventory is loaded. Raises UsageError.
+    If an inventory appears in several groups, only the first group counts. A path or pattern that matches no file stays
+    in the result, so that loading it later reports the error. Raises UsageError.
     """
     if not path.exists():
         raise UsageError(f"no fleet file {path}", suggest_external("orchestrator", "fleet", "--help"))
@@ -39,7 +43,7 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
 
 
 def _path_faults(fleet: FleetFile, document: MarkedDocument) -> Iterator[Fault]:
-    """Yield a fault for each pattern, backup location or home directory that cannot be resolved."""
+    """Yield a fault (an error with its position in the file) for each invalid inventory path or backup location."""
     for number, group in enumerate(fleet.clusters):
         for index, name in enumerate(group.inventories):
             if text := _home_fault(name) or _pattern_fault(name):
@@ -48,17 +52,17 @@ def _path_faults(fleet: FleetFile, document: MarkedDocument) -> Iterator[Fault]:
             yield document.fault(("clusters", number, "backups"), text)
 
 
-def _home_fault(name: str) -> str:
+def _home_fault(path_text: str) -> str:
     try:
-        Path(name).expanduser()
+        Path(path_text).expanduser()
     except RuntimeError:
-        return f"the home directory {Path(name).parts[0]} does not exist; write the full path"
+        return f"the home directory {Path(path_text).parts[0]} does not exist; write the full path"
     return ""
 
 
-def _pattern_fault(name: str) -> str:
-    if any("**" in part and part != "**" for part in Path(name).parts):
-        return f"invalid pattern {name!r} (expected for example clusters/**/*.yml)"
+def _pattern_fault(pattern: str) -> str:
+    if any("**" in part and part != "**" for part in Path(pattern).parts):
+        return f"invalid pattern {pattern!r} (expected for example clusters/**/*.yml)"
     return ""
 
 

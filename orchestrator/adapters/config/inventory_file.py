@@ -1,4 +1,4 @@
-"""Load an inventory file from the operator's laptop."""
+"""Load an inventory, the file that lists a cluster's hosts and settings."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -16,10 +16,11 @@ from orchestrator.errors import UsageError, suggest_external
 def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -> Inventory:
     """Load an inventory in our own format or in Ansible's.
 
-    Paths on the laptop (key, known_hosts, config) are made absolute: ``~`` is the home directory, and relative paths
-    start at the inventory's directory. ``note`` is called with a message for each ignored part of an Ansible inventory.
+    The local paths in `key`, `known_hosts` and `config` are made absolute: ``~`` is the home directory, and relative
+    paths start at the inventory's directory. ``note`` is called with a message for each ignored part of an Ansible
+    inventory.
 
-    Raises UsageError if the file does not exist or is invalid. The message lists all faults in the file.
+    Raises UsageError if the file does not exist or is invalid. The message lists all mistakes in the file.
     """
     text, document, kind = read_and_detect_format(path)
     if kind is HostFileKind.ANSIBLE:
@@ -38,8 +39,8 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
 def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKind | None]:
     """Read a file that lists a cluster's hosts, and detect which tool it belongs to.
 
-    Return the text, the parsed document and the other tool's format, which is None for our own format. Raises
-    UsageError if the file cannot be read, or belongs to a tool whose clusters this program cannot restore.
+    Return the text, the parsed document and the kind of file. The kind is None for our own inventory format. Raises
+    UsageError if the file cannot be read, or if it describes a kind of cluster that this program cannot restore.
     """
     text = read_text(path)
     document = read_yaml(text)

@@ -7,12 +7,12 @@ from orchestrator.adapters.text_decoding import detect_encoding
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
-# 1,000 hosts take about 100 kB.
 MAX_FILE_MIB = 4
+"""The size limit for a hand-written file. An inventory of 1,000 hosts takes about 100 kB."""
 
 
 def read_text(path: Path, description: str = "inventory") -> str:
-    """Return the text of a UTF-8 file, or of a UTF-16 file as PowerShell writes it, without the byte order mark.
+    """Return the text of a file without its byte order mark. The file may be UTF-8, or UTF-16 as from PowerShell.
 
     ``description`` names the kind of file in error messages. Raises UsageError.
     """
@@ -43,7 +43,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
 
 
 def resolve_path(name: str, directory: Path) -> str:
-    """Return the absolute form of a path that appears in a file in ``directory``. Raises UsageError."""
+    """Return the path ``name`` as an absolute path. A relative path starts at ``directory``. Raises UsageError."""
     try:
         return os.path.normpath(directory / Path(name).expanduser())
     except RuntimeError as error:

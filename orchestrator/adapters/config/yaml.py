@@ -1,8 +1,8 @@
 """Read YAML strictly, recording the line and column of every value, and write YAML for kubectl.
 
 PyYAML's constructors keep the last of two duplicate keys, guess the types of scalars and build objects from tags.
-Therefore only its composer is used. It returns nodes with their positions (marks), and `_Reader` turns the nodes into
-the values of a `MarkedDocument`.
+This module therefore uses only PyYAML's composer, which returns a tree of nodes with their positions (marks).
+`_Reader` turns those nodes into the values of a `MarkedDocument`.
 """
 
 import re
@@ -19,13 +19,16 @@ _MAX_NODES = 200_000
 _MAX_DEPTH = 100
 _TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values, counting each alias as its content"
 _TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; an alias may be inside its own anchor"
-# The pure-Python loader has better error messages, but takes about a second for this many characters.
+# An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _EMPTY = "the file is empty; start with a copy of inventories/kublr-minimal.yml"
 _NEEDS_QUOTES = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
-"""Strings that PyYAML may leave unquoted, although kubectl then reads them as a number or a bool (`08`, `1e3`, `y`) or
-changes their line breaks. Source: go.yaml.in/yaml/v2, resolve.go."""
+"""Matches strings that PyYAML may leave unquoted, but that kubectl would then misread.
+
+kubectl would take them for a number or a bool (`08`, `1e3`, `y`), or would change their line breaks.
+Source: go.yaml.in/yaml/v2, resolve.go.
+"""
 
 
 class _LimitError(Exception):
@@ -33,7 +36,7 @@ class _LimitError(Exception):
 
 
 def read_yaml(text: str, *, as_ansible: bool = False) -> MarkedDocument:
-    """Parse a single YAML document. Errors are returned in its ``faults`` and never raised.
+    """Parse a single YAML document. Errors are never raised; they are listed in the result's ``faults``.
 
     With ``as_ansible``, Ansible's rules apply: a file may be empty, the last of two duplicate keys wins, and a value
     tagged `!vault` or `!unsafe` is read as plain text.
@@ -78,7 +81,7 @@ def _check_size(text: str) -> None:
     This must run before composing, because the C composer recurses without a limit.
     """
     nodes = 0
-    sizes: dict[str | None, int] = {}  # by anchor
+    sizes: dict[str | None, int] = {}  # the number of nodes under each anchor
     open_collections: list[tuple[str | None, int]] = []
     for event in yaml.parse(text, Loader=_FAST_LOADER):
         if isinstance(event, yaml.CollectionStartEvent):
@@ -95,7 +98,13 @@ def _check_size(text: str) -> None:
 
 
 class _Reader:
-    """A converter from YAML nodes to values, which records the position and the faults of each."""
+    """Converts YAML nodes to values, and records their positions and any mistakes.
+
+    Attributes:
+        keys: The position of each mapping key, by its path in the document.
+        values: The position of each value, by its path in the document.
+        faults: The mistakes that were found.
+    """
 
     def __init__(self, *, as_ansible: bool) -> None:
         self._as_ansible = as_ansible
@@ -130,9 +139,9 @@ class _Reader:
         return values
 
     def _entries(self, node: MappingNode, path: Path) -> dict[str, tuple[ScalarNode, Node]]:
-        """Return a mapping's own entries, plus those merged in with ``<<`` that it does not override.
+        """Return a mapping's entries, including those merged in with ``<<``. Its own entries override merged ones.
 
-        A duplicate key is a fault and its first value is kept, unless Ansible's rules apply.
+        A duplicate key is recorded as a fault, and its first value is kept. Under Ansible's rules, the last value wins.
         """
         self._count_node()
         own: dict[str, tuple[ScalarNode, Node]] = {}
@@ -198,6 +207,6 @@ _Dumper.add_representer(str, _represent_text)
 
 
 def write_yaml(value: object) -> str:
-    """Return a YAML document with sorted keys that kubectl parses back to the same value."""
+    """Return the value as a YAML document with sorted keys. kubectl parses the document back to the same value."""
     text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True, default_flow_style=False, width=1_000_000)
     return text

@@ -1,1 +1,1 @@
-"""Executors for fleet tasks."""
+"""Executors for the `fleet` commands, which run one task for each of many clusters."""

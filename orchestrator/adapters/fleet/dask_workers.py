@@ -1,7 +1,8 @@
-"""Run fleet tasks on other machines, through the workers of Dask distributed.
+"""Run the tasks of a `fleet` command, one per cluster, on other machines that are workers of Dask distributed.
 
 Anyone with a certificate from the scheduler's CA can run arbitrary code on the workers, so TLS is required. Results
-are plain text. By default Dask unpickles any object that another machine sends; this module only lets it load bytes.
+are plain text. By default Dask unpickles any object that another machine sends. This module restricts Dask to plain
+data.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from orchestrator.errors import UnreachableError, UsageError
 from orchestrator.ports import TaskLostError
 
 MAX_RESULT_BYTES = 1 << 20
-"""The size limit for one cluster's result, which consists mostly of the findings about its hosts."""
+"""The size limit for one cluster's result. Most of a result is what the checks found on the cluster's hosts."""
 
 
 class EventlessClient(distributed.Client):  # type: ignore[misc]  # Dask is untyped here
     """A client that subscribes to no events.
 
-    Dask subscribes every client to the topics `print` and `warn`, and has no setting against it. Their handlers let
-    another machine write to this terminal, and unpickle what that machine sends.
+    Dask subscribes every client to the topics `print` and `warn`, and no setting turns this off. The handlers of those
+    topics would let another machine write to this terminal, and would unpickle whatever that machine sends.
     """
 
     def subscribe_topic(self, topic: str, handler: object) -> None:
@@ -38,8 +39,8 @@ class EventlessClient(distributed.Client):  # type: ignore[misc]  # Dask is unty
 class DaskWorkers:
     """An executor that runs tasks on Dask workers; implements ``ports.Executor``.
 
-    ``module`` is the Python module that a worker starts to run a task. If a worker is lost, its task restarts on
-    another worker.
+    ``address`` is the address of the Dask scheduler. ``module`` is the Python module that a worker starts to run a
+    task. If a worker is lost, its task restarts on another worker.
     """
 
     is_local = False
@@ -70,8 +71,8 @@ class DaskWorkers:
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
         """Run a task on a worker and return its result. Raises TaskLostError if no worker completes it.
 
-        The time limit starts when the worker begins the task. If ``zone`` is given, only workers with the Dask resource
-        of that name are eligible.
+        The time limit starts when the worker begins the task. If ``zone`` is given, only workers that have a Dask
+        resource with that name are eligible. The result is empty if the worker returns too much, or anything but text.
         """
         resources = {zone: 1} if zone else None
         future = self._client.submit(_do_here, self._module, f"{limit_s} {task}", pure=False, resources=resources)
@@ -96,7 +97,7 @@ class DaskWorkers:
         )  # the caller rejects an empty result
 
     async def _wait_until_no_worker(self, zone: str) -> None:
-        """Return once no worker has served the zone for a while. Dask itself would wait for one forever."""
+        """Return once the zone has had no worker for a while. Dask itself would wait for a worker forever."""
         failed_checks = 0
         while failed_checks < 2:
             await asyncio.sleep(DASK_WORKER_WAIT_S / 2)
@@ -129,7 +130,7 @@ _idle_processes: list[subprocess.Popen[str]] = []
 def _do_here(module: str, task: str) -> str:
     """Run a task in a subprocess on the worker's machine, and return its result.
 
-    Dask calls this function in a thread. A thread cannot be interrupted, but a process can.
+    Dask calls this function in a thread. The task gets its own process because a thread cannot be interrupted.
     """
     try:
         process = _idle_processes.pop()
@@ -151,15 +152,15 @@ def _do_here(module: str, task: str) -> str:
 def restrict_unpickling() -> None:
     """Replace Dask's unpickler in this process, so that no other machine can run code here.
 
-    No documented setting does this. The client's `deserializers` cover the results of tasks, but Dask always unpickles
-    frames marked `__Pickled__`, exceptions, and the type of a result.
+    Dask has no documented setting for this. The client's `deserializers` option applies to the results of tasks, but
+    Dask always unpickles exceptions, the type of a result, and frames that are marked `__Pickled__`.
     """
     dask_pickle.loads = restricted_loads
     distributed.client.loads = restricted_loads  # that module imports the function by name
 
 
 class _BytesUnpickler(pickle.Unpickler):
-    """An unpickler that refuses every class except `bytes`, in which Dask wraps its errors."""
+    """An unpickler that refuses every class except `bytes`. Dask needs that class to wrap its errors."""
 
     def find_class(self, module: str, name: str) -> Any:
         if (module, name) == ("builtins", "bytes"):

@@ -1,7 +1,8 @@
-"""Run fleet tasks in local processes, so that a task that hangs, crashes or is killed affects no other task.
+"""Run the tasks of a `fleet` command, one per cluster, in local processes.
 
-Processes are reused, because starting one takes longer than verifying a small backup. A process whose task times out
-or is cancelled is terminated and not reused.
+Each running task has its own process, so a task affects no other task if it hangs, crashes or is killed. Processes are
+reused, because starting one takes longer than verifying a small backup. If a task times out or is cancelled, its
+process is terminated and not reused.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from orchestrator.core.timeouts import CLEANUP_S
 from orchestrator.ports import TaskLostError
 
 _CONTEXT = ForkContext() if sys.platform == "linux" else SpawnContext()
-"""A forked process already has the modules that tasks need. On macOS, system libraries crash after a fork."""
+"""How to start a process. Forking is faster because the modules are loaded, but it crashes macOS's system libraries."""
 _PARENT_POLL_S = 1.0
 
 
@@ -48,7 +49,8 @@ class LocalProcesses:
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
         """Run a task in a worker process and return its result. Raises TaskLostError if the process dies.
 
-        On a timeout or cancellation, the process receives SIGINT and cleans up as a command does after Ctrl-C.
+        On a timeout or cancellation, the process receives SIGINT and cleans up as a command does after Ctrl-C. ``zone``
+        is ignored, because all tasks run on this machine.
         """
         worker = self._idle.pop() if self._idle else _Worker(self._work)
         try:
@@ -109,7 +111,7 @@ async def _wait_readable(handle: int) -> None:
 
 def _serve(work: Callable[[str], str], channel: Connection, parent: int) -> None:
     """Run tasks until an empty one arrives or the parent process exits."""
-    os.setsid()  # only the parent receives the terminal's Ctrl-C, and forwards it to this process once
+    os.setsid()  # Ctrl-C then reaches only the parent, which forwards a single SIGINT to this process
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a forked process inherits the parent's handler
     threading.Thread(target=interrupt_if_orphaned, args=(parent,), daemon=True).start()
     with suppress(KeyboardInterrupt, asyncio.CancelledError):
@@ -120,7 +122,8 @@ def _serve(work: Callable[[str], str], channel: Connection, parent: int) -> None
 def interrupt_if_orphaned(parent: int) -> None:
     """Wait until the parent process exits, then send SIGINT to this process.
 
-    The pipe does not reveal the parent's exit, because other workers have inherited the parent's end of it.
+    ``parent`` is the parent's process ID. It is polled because the pipe to the parent does not close when the parent
+    exits: other workers have inherited the parent's end of the pipe.
     """
     while os.getppid() == parent:
         time.sleep(_PARENT_POLL_S)

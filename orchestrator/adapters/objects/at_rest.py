@@ -40,14 +40,17 @@ class EncryptionKeys:
     """The available decryption keys.
 
     Attributes:
-        source: Where the keys come from or, if there are none, the reason. Error messages quote it.
+        source: Where the keys come from. If there are no keys, it says why instead. Error messages quote this text.
     """
 
     keys: tuple[EncryptionKey, ...] = ()
     source: str = "pass the masters' configuration with --encryption-config"
 
     def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
-        """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError."""
+        """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError.
+
+        ``etcd_key`` is the key under which etcd stores the value. AES-GCM authenticates it along with the value.
+        """
         encryption = encryption_key(value)
         if not encryption:
             return value
@@ -73,7 +76,10 @@ NO_KEYS = EncryptionKeys()
 
 
 def parse_keys(text: bytes, source: str) -> EncryptionKeys:
-    """Parse the keys of an EncryptionConfiguration. Raises UsageError, whose message never quotes the file."""
+    """Parse the keys of an EncryptionConfiguration. ``source`` names the file in messages.
+
+    Raises UsageError, whose message never quotes the file's content.
+    """
     try:
         keys = tuple(
             EncryptionKey(name, str(key["name"]), b64decode(str(key["secret"])))
@@ -134,4 +140,7 @@ _DECRYPTORS: dict[str, Callable[[bytes, bytes, bytes], bytes]] = {
     "aesgcm": _decrypt_gcm,
     "secretbox": _decrypt_secretbox,
 }
-"""Each function returns empty bytes if the key is wrong, and imports its library only when an object needs it."""
+"""The decryption function of each provider. It takes the secret, the ciphertext and the value's key in etcd.
+
+Each function returns empty bytes if the secret is wrong, and imports its library only when it is called.
+"""

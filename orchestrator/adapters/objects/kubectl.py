@@ -1,7 +1,8 @@
 """Reach an API server through `kubectl proxy`, which supports every login method that a kubeconfig can specify.
 
 The proxy listens on a socket in a private directory, so other users cannot use the login. A shell supervises the
-proxy. However this process exits, the shell's standard input closes, and the shell then kills kubectl.
+proxy, and kills it when the shell's standard input closes. That happens whenever this Python process exits, even if it
+is killed.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class Kubectl:
         if not binary:
             raise UsageError("kubectl is not installed: omit --kubeconfig to reach the API server through a master")
         self._argv = [binary, f"--kubeconfig={kubeconfig.expanduser().absolute()}"]
-        view_argv = [*self._argv, "config", "view", "--minify", "--output=json"]  # without the secrets
+        view_argv = [*self._argv, "config", "view", "--minify", "--output=json"]  # this output omits the secrets
         process = subprocess.run(view_argv, capture_output=True, text=True, check=False, timeout=API_REQUEST_S)
         try:
             entry = json.loads(process.stdout)["clusters"][0]
@@ -65,7 +66,8 @@ class Kubectl:
     def __enter__(self) -> Self:
         self._directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
         argv = [*self._argv, "proxy", f"--unix-socket={self._socket_path}", "--reject-paths=^$"]
-        if urlsplit(self.server).path.strip("/"):  # Rancher: without the path, requests go to its own cluster
+        # A Rancher URL selects the cluster by its path. Without the path, requests would go to Rancher's own cluster.
+        if urlsplit(self.server).path.strip("/"):
             argv.append("--append-server-path")
         with self._log_path.open("wb") as log:
             supervisor_argv = ["sh", "-c", _SUPERVISOR, "sh", *argv]
@@ -112,6 +114,7 @@ class Kubectl:
 
 
 def _send(connection: UnixHttpConnection, request: ApiRequest) -> ApiResponse:
+    """Send one request and return its response. The status is 0 if there is no response."""
     with suppress(OSError, http.client.HTTPException):
         headers = {"Content-Type": request.media, "Accept": "application/json"}
         connection.request(request.method, request.path, request.text.encode() or None, headers)

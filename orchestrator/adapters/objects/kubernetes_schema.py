@@ -1,4 +1,7 @@
-"""Load the schema table of Kubernetes' built-in kinds, which `make kubernetes-schema` generates."""
+"""Load the table that describes the protobuf fields of Kubernetes' built-in kinds.
+
+`make kubernetes-schema` generates the table.
+"""
 
 from __future__ import annotations
 

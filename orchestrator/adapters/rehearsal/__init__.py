@@ -1,1 +1,1 @@
-"""Run a temporary etcd and API server on the laptop."""
+"""Run a temporary local etcd and API server for a rehearsal, a trial restore that tests a snapshot."""

@@ -1,4 +1,4 @@
-"""Run a temporary kube-apiserver on the laptop for a few seconds, on top of a temporary etcd.
+"""Run a temporary local kube-apiserver for a few seconds, on top of a temporary etcd.
 
 The server listens on loopback, with its own certificate and a token that only this process knows. It never contacts
 the cluster that the snapshot came from: it calls no webhooks and no other API servers.
@@ -33,10 +33,10 @@ from orchestrator.errors import UsageError
 
 @dataclass(frozen=True, slots=True)
 class ApiServerBinary:
-    """A kube-apiserver binary on the laptop.
+    """A local kube-apiserver binary.
 
     Attributes:
-        encryption: The path of the masters' encryption configuration, if they have one.
+        encryption: The path of a local copy of the masters' EncryptionConfiguration, if they have one.
     """
 
     path: str
@@ -45,9 +45,10 @@ class ApiServerBinary:
 
 
 def find_api_server(path: Path | None, encryption: Path | None, *, required: bool) -> ApiServerBinary | None:
-    """Return the kube-apiserver at ``path`` or, without a path, the one on the PATH.
+    """Return the kube-apiserver at ``path``. If ``path`` is None, search the PATH.
 
-    If there is none, return None, or raise UsageError if ``required`` is set.
+    ``encryption`` is passed on to the result. If there is no binary, return None, or raise UsageError if ``required``
+    is set.
     """
     binary = shutil.which(str(path.absolute()) if path else API_SERVER_BINARY)
     if not binary:
@@ -58,13 +59,13 @@ def find_api_server(path: Path | None, encryption: Path | None, *, required: boo
 
 
 class TemporaryApiServer:
-    """A temporary API server that uses a running temporary etcd and stops with it.
+    """A temporary API server on top of a running temporary etcd. The server stops when etcd does.
 
     ``prefix`` is the prefix of Kubernetes' keys in etcd.
     """
 
     def __init__(self, binary: ApiServerBinary, etcd: TemporaryEtcd, prefix: str) -> None:
-        import asyncssh  # as slow to import as everything else together, and only needed here to generate a key
+        import asyncssh  # imported late: it takes as long as all other imports, and only generates a key here
 
         self._directory, self._port, token = etcd.directory, free_port(), secrets.token_urlsafe(32)
         self._connection: http.client.HTTPSConnection | None = None

@@ -1,7 +1,8 @@
-"""Run a temporary etcd on the laptop for a few seconds, restored from a snapshot.
+"""Run a temporary local etcd for a few seconds, restored from a snapshot.
 
-etcd listens on sockets in a private directory, so other users cannot query it. A shell supervises etcd. However this
-process exits, the shell's standard input closes, and the shell then kills etcd and deletes its files.
+etcd listens on sockets in a private directory, so other users cannot query it. A shell supervises etcd. When the
+shell's standard input closes, the shell kills etcd and deletes its files. That happens whenever this Python process
+exits, even if it is killed.
 """
 
 from __future__ import annotations
@@ -24,10 +25,11 @@ from orchestrator.adapters.local_socket import UnixHttpConnection
 from orchestrator.core.rehearsal.api import ETCD_CLIENT_URL
 from orchestrator.errors import UsageError
 
+# Files in the working directory: etcd's peer socket, two flags that the supervising shell creates, and etcd's log.
 _PEER, _RESTORED, _ENDED, _LOG = "peer:0", "restored", "ended", "log"
 _CLEANUP_S, _QUERY_S = 60.0, 60.0
 _ARCH_VARIABLE = "ETCD_UNSUPPORTED_ARCH"
-"""The only ETCD variable that is passed on to etcd: etcd 3.4 does not start on ARM without it."""
+"""The only ETCD_* environment variable that is passed on to etcd. etcd 3.4 does not start on ARM without it."""
 # Arguments: working directory, restore tool, snapshot, data directory, whether to skip the hash check, etcd binary.
 _SUPERVISOR = f"""
 cd "$1" || exit
@@ -49,7 +51,8 @@ member=$!
         {{ sh "$client" >"$client.log" 2>&1 </dev/null 3<&-; : >"$client.{_ENDED}"; }} &
     done
     for client in *.pid; do test -e "$client" && kill -KILL "$(cat "$client")"; done
-    kill -TERM 0 # after the clients: this also stops the subshells that would still write into the directory
+    # After killing the clients, signal the whole process group. This stops the subshells that would still write files.
+    kill -TERM 0
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$member" && sleep 0.2; done
     kill -KILL "$member"
     cd / && rm -rf "$1" "$4"
@@ -63,7 +66,7 @@ wait # a signal interrupts the first wait
 
 @dataclass(frozen=True, slots=True)
 class EtcdBinaries:
-    """The etcd binaries for a rehearsal.
+    """The etcd binaries for a rehearsal, a trial restore that tests a snapshot.
 
     Attributes:
         etcd: The path of the etcd server.
@@ -77,7 +80,7 @@ class EtcdBinaries:
 
 
 def find_etcd_binaries(directory: Path | None) -> EtcdBinaries:
-    """Find etcd and etcdutl (etcdctl before 3.5) in ``directory``, or else on the PATH. Raises UsageError."""
+    """Find etcd and etcdutl (etcdctl before 3.5) in ``directory``, or on the PATH if it is None. Raises UsageError."""
     search_path = str(directory) if directory else None
     etcd = shutil.which("etcd", path=search_path)
     tool = shutil.which("etcdutl", path=search_path) or shutil.which("etcdctl", path=search_path)
@@ -118,10 +121,11 @@ class TemporaryEtcd:
     """A temporary single-member etcd, restored from a snapshot. Use it as a context manager.
 
     ``data_directory`` must not exist yet, and its disk must have enough free space. ``is_hashed`` says whether the
-    snapshot ends with a hash that the restore can check.
+    snapshot ends with a hash that the restore tool can check.
 
     Attributes:
-        directory: A private working directory, deleted on exit. Clients that run in it reach etcd at ``CLIENT``.
+        directory: A private working directory, deleted on exit. A client that runs in this directory can reach etcd at
+            ``ETCD_CLIENT_URL``.
     """
 
     def __init__(self, binaries: EtcdBinaries, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
@@ -146,7 +150,7 @@ class TemporaryEtcd:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def start_client(self, name: str, argv: Sequence[str]) -> None:
-        """Start a client of this etcd in the working directory, with its output in `NAME.log`. It stops with etcd."""
+        """Start a client of this etcd in the working directory. It logs to `NAME.log`, and is killed with etcd."""
         (self.directory / name).write_text(f"echo $$ >{name}.pid\nexec {shlex.join(argv)}\n", encoding="utf-8")
         assert self._process.stdin is not None
         self._process.stdin.write(f"{name}\n".encode())
@@ -154,24 +158,25 @@ class TemporaryEtcd:
 
     @property
     def is_restored(self) -> bool:
-        """Whether the tool has restored the snapshot."""
+        """Whether etcdutl or etcdctl has restored the snapshot."""
         return (self.directory / _RESTORED).exists()
 
     def has_exited(self, client: str = "") -> bool:
-        """Return whether the named client has exited or, without a name, whether etcd or the restore has.
+        """Return whether the named client has exited.
 
-        Either means a failure, because these processes are meant to run until the context exits.
+        Without a name, return whether etcd has exited or the restore tool has failed. Any exit is a failure, because
+        etcd and its clients are meant to run until the `with` block ends.
         """
         return (self.directory / (f"{client}.{_ENDED}" if client else _ENDED)).exists()
 
     def last_log_line(self, client: str = "") -> str:
-        """Return the last line that the named client has logged or, without a name, that etcd or the restore has."""
+        """Return the last line of the named client's log. Without a name, use the log of the restore tool and etcd."""
         log = self.directory / (f"{client}.{_LOG}" if client else _LOG)
         lines = log.read_text("utf-8", "replace").strip().splitlines() if log.exists() else []
         return lines[-1] if lines else ""
 
     def query_peer(self, path: str, body: str) -> str:
-        """Send a GET request to etcd's peer socket and return the body, or an empty string if there is no response."""
+        """Send a GET request to etcd's peer socket. Return the response's body, or an empty string on failure."""
         connection = UnixHttpConnection(self.directory / _PEER, _QUERY_S)
         try:
             connection.request("GET", path, body)

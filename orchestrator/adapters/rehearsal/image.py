@@ -1,4 +1,4 @@
-"""Copy binaries out of a container image with the laptop's Docker, without starting a container."""
+"""Copy binaries out of a container image with the local Docker, without starting a container."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def copy_binaries(image: str, names: Sequence[str], directory: Path) -> None:
     if not docker:
         raise UsageError("--image needs docker, which is not installed: name a directory with --etcd instead")
     argv = ["sh", "-c", _COPY_SCRIPT, "sh", docker, image, str(directory), *names]
-    # The shell has its own session and is never killed, so it removes the container however this process exits.
+    # The shell has its own session and is never killed, so it removes the container even if this process is killed.
     with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, start_new_session=True) as shell:
         _, stderr = shell.communicate()
     if shell.returncode:

@@ -1,1 +1,1 @@
-"""A run's journal, hooks and notifications on the laptop."""
+"""The local side of a run (one execution of a plan): its journal, the operator's hook commands, and notifications."""

@@ -1,8 +1,11 @@
-"""The journal: the laptop's record of a run, with one checksummed line per event.
+"""The journal: the operator's local record of a run, with one checksummed line per event.
 
-Each line consists of the first 16 hex digits of the JSON's sha256, a space and the JSON. The journal is only history;
-the state of a run is on the hosts. Therefore no step waits for an fsync on the laptop. A killed process loses no
-lines, but a power failure may lose the newest ones.
+A run is one execution of a plan. Each command that starts or resumes the run is an attempt, and writes an `attempt`
+event before its other events.
+
+Each line consists of a checksum, a space and the event as JSON. The checksum is the first 16 hex digits of the JSON's
+sha256. The journal is only history, because the state of a run is on the hosts. The run therefore never waits for an
+fsync of the journal. A killed process loses no lines, but a power failure may lose the newest lines.
 """
 
 from __future__ import annotations
@@ -20,14 +23,14 @@ from typing import Any
 from orchestrator.formats import FormatError, check_format
 
 JOURNAL_FORMAT = 1
-"""The current format. Each `attempt` event states the format of the events that follow it; the default is 1."""
+"""The current format number. An `attempt` event gives the format of the events after it, or else 1 is assumed."""
 
 
 class FileJournal:
     """A journal that appends to ``directory/journal.jsonl``; implements ``ports.Journal``.
 
-    A line that was truncated by a crash or a full disk stays in the file, and is followed by a ``torn`` event. The
-    file stays locked while the process is alive, which `is_abandoned` relies on.
+    If a crash or a full disk truncates a line, the line stays in the file, and the next write adds a ``torn`` event
+    after it. The file stays locked while the writing process is alive. `is_abandoned` tests that lock.
     """
 
     def __init__(self, directory: Path, now_utc: Callable[[], str]) -> None:
@@ -46,7 +49,7 @@ class FileJournal:
         return self._directory
 
     def write(self, kind: str, **fields: Any) -> None:
-        """Append an event. Raises OSError if the laptop's disk is full."""
+        """Append an event. Raises OSError if the disk is full."""
         text = _format_line({"at_utc": self._now_utc(), "kind": kind, **fields})
         if self._is_torn:
             text = "\n" + _format_line({"kind": "torn"}) + text
@@ -64,7 +67,7 @@ class FileJournal:
 
 
 def is_abandoned(directory: Path, attempt: str) -> bool:
-    """Return whether this is the journal's latest attempt, and the process that ran it has exited."""
+    """Return whether ``attempt`` is the latest attempt in the journal, and its process has exited."""
     attempts = [event["attempt"] for event in read_journal(directory) if event["kind"] == "attempt"]
     if not attempts or attempts[-1] != attempt:
         return False
@@ -83,7 +86,7 @@ def read_journal(directory: Path) -> Iterator[dict[str, Any]]:
 
     - ``torn``: a line was truncated.
     - ``damaged``: a line does not match its checksum.
-    - ``unreadable``: a whole attempt is in a format that this release does not know.
+    - ``unreadable``: all events of an attempt are in a format that this release does not know.
     """
     is_readable = True
     for event in _read_events(directory / "journal.jsonl"):

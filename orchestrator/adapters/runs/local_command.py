@@ -1,7 +1,7 @@
-"""Run a command on the laptop without a terminal, in its own session, with its output in a file.
+"""Run a local command, such as an operator's hook, in its own session and without a terminal.
 
-The command is independent of this process. Ctrl-C does not reach it, and it keeps running after this process exits,
-because it writes to a file rather than a pipe.
+The command is independent of this Python process, and Ctrl-C does not reach it. Its output goes to a file rather than a
+pipe, so the command can keep running after this process exits.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from orchestrator.core.text import format_duration
 from orchestrator.ports import Clock
 
 NOT_STARTED_EXIT_CODE = 127
-"""The exit status that a shell uses for a command that it cannot find."""
+"""The exit status of a command that cannot be started. A shell uses the same status for a missing command."""
 _POLL_S, _KILL_AFTER_S, _TAIL_BYTES = 0.2, 10.0, 4096
 
 

@@ -14,10 +14,10 @@ from orchestrator.core.timeouts import NOTIFY_S
 
 
 def send_notification(address: str, report: Mapping[str, Any]) -> str:
-    """Send a report, and return the reason for a failure or an empty string on success.
+    """Send the report of a command's result. Return an empty string on success, and otherwise the reason.
 
-    An HTTP(S) address receives the whole report as JSON. Any other address receives only its title and first sentence.
-    The returned text never includes the address, which may contain a password.
+    An HTTP(S) address receives the whole report as JSON. Any other address receives only the report's title and its
+    one-sentence summary. The returned text never includes the address, which may contain a password.
     """
     scheme = address.partition(":")[0]
     try:
@@ -29,7 +29,7 @@ def send_notification(address: str, report: Mapping[str, Any]) -> str:
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
     """A handler that treats a redirect as a failure.
 
-    urllib would follow the redirect with a GET request that lacks the report, often to a login page.
+    urllib would follow the redirect, which often leads to a login page, with a GET request that lacks the report.
     """
 
     def redirect_request(self, *_: object, **__: object) -> None:
@@ -61,7 +61,7 @@ def _send_with_apprise(address: str, report: Mapping[str, Any]) -> str:
     if not notifier.add(address):
         return "apprise does not support this address"
     kind = NotifyType.SUCCESS if report["is_complete"] else NotifyType.FAILURE
-    # The sentence quotes output from hosts. Without body_format, apprise would not escape it in HTML and Markdown.
+    # The summary quotes output from hosts. Without body_format, apprise would not escape it in HTML and Markdown.
     is_delivered = notifier.notify(
         body=report["sentence"], title=report["title"], notify_type=kind, body_format=NotifyFormat.TEXT
     )

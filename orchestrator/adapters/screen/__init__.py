@@ -1,1 +1,1 @@
-"""Console output: the progress of a run, and the tables of plans, findings and results."""
+"""Console output: the progress of a running plan, and the tables of plans, check findings and results."""

@@ -1,4 +1,7 @@
-"""Tracks what each host is doing, as the coordinator reports it. The live and the plain reporter display this state."""
+"""Tracks what each host is doing while a plan runs. `LiveReporter` and `PlainReporter` display this state.
+
+A plan consists of phases. In each phase the hosts run steps, and then a final check, the barrier, must pass.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,9 @@ from orchestrator.core.text import format_duration, format_size, printable
 from orchestrator.ports import Clock
 
 ACTING, WAITING, ALREADY_DONE, FAILED = "acting", "waiting", "already", "failed"
-"""The states that the coordinator reports for a step. A step that succeeds has a fifth state, `done`."""
+"""The states of a step. ACTING means that it is running. A fifth state, `done`, means that it has succeeded."""
 COPIED = "copied"
-"""The state of a host, or of the laptop, that has finished a transfer that was not part of a step."""
+"""The state of a host, or of the operator's machine, after a file transfer that was not part of a step."""
 
 
 @dataclass(slots=True)
@@ -19,8 +22,8 @@ class TransferMeter:
     """The progress of one file transfer.
 
     Attributes:
-        first_bytes: The bytes already done at the first report. They do not count toward the rate, because a resumed
-            transfer does not start at zero.
+        first_bytes: The number of bytes that had been transferred at the first progress report. They do not count
+            toward the rate, because a resumed transfer does not start at zero.
         first_at_s: The time of the first report, on the monotonic clock.
     """
 
@@ -50,6 +53,8 @@ class HostStatusLine:
 
     Attributes:
         since_s: When the step started, on the monotonic clock.
+        state: One of the states at the top of this module, or empty before the host's first step.
+        detail: A remark on the state, such as the reason for a failure.
         took_s: How long the step took, or None if it has not finished.
         transfer: The progress of the host's current file transfer, if any.
     """
@@ -79,9 +84,10 @@ class ProgressBoard:
     Attributes:
         phases: The names of all phases of the plan, in order.
         phase_name: The name of the current phase. It is empty before the first phase.
+        title: The description of the current phase.
         since_s: When the current phase started, on the monotonic clock.
-        lines: The line of each host.
-        barrier_reasons: For each host that has not passed the phase's barrier (its final check), the reason.
+        lines: The status line of each host, by host name.
+        barrier_reasons: The reason why each host has not yet passed the phase's barrier, by host name.
     """
 
     clock: Clock
@@ -106,7 +112,7 @@ class ProgressBoard:
 
     @property
     def activity(self) -> str:
-        """The phase's title, or, after its last step, a note that only the barrier remains to be checked."""
+        """The phase's title. Once all steps have ended, it is a note that the hosts are being checked."""
         lines = tuple(self.lines.values())
         all_finished = lines and all(line.took_s is not None for line in lines)
         return "all steps have ended; checking every host" if all_finished else self.title
@@ -134,7 +140,7 @@ class ProgressBoard:
     def record_transfer(self, host: str, done_bytes: int, total_bytes: int) -> TransferMeter:
         """Record the progress of a transfer on the host's line, and return that progress.
 
-        A transfer that is not part of a step finishes with its last byte.
+        If the transfer is not part of a step, its last byte sets the line's state to ``COPIED``.
         """
         now_s = self.clock.monotonic()
         line = self.lines.get(host)

@@ -1,4 +1,4 @@
-"""Prints the findings of checks, and the error with which a command failed."""
+"""Prints the findings of checks (blockers, warnings and information), and the error of a failed command."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _SEVERITY_STYLES = {Severity.BLOCK: "bold red", Severity.WARN: "yellow", Severit
 
 
 def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequence[str] = ()) -> None:
-    """Print the findings of `check`, blockers first, and a summary of how many of the hosts have no problems."""
+    """Print the findings of `orchestrator check`, blockers first, and then how many hosts have no problems."""
     if findings:
         print_finding_rows(console, findings)
         console.print()
@@ -53,9 +53,10 @@ def print_finding_rows(console: Console, findings: Iterable[Finding]) -> None:
 
 
 def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]) -> None:
-    """Print the components that a run has stopped and not yet restarted. ``down`` lists them by host."""
+    """Print the components that a restore has stopped and not yet restarted. ``down`` lists them by host."""
     if down:
-        from orchestrator.core.report.down import DOWN_LABEL, down_lines  # loads plans, which `check` does not need
+        # Imported late, because it loads the plan modules, which `orchestrator check` does not need.
+        from orchestrator.core.report.down import DOWN_LABEL, down_lines
 
         for line in down_lines(down):
             print_text(console, line, f"{DOWN_LABEL}: ", "bold red")

@@ -16,11 +16,11 @@ if TYPE_CHECKING:
     from orchestrator.core.report.plan import Lines
 
 MAX_COLUMN_WIDTH = 24
-"""The maximum width of every column except the last, on a terminal, in characters."""
+"""On a terminal, no column except the last is wider than this many characters."""
 MIN_TEXT_WIDTH = 20
-"""The minimum width of the last column, on a terminal, in characters."""
+"""On a terminal, the last column is at least this many characters wide."""
 MAX_TERMINAL_WIDTH = 1_000
-"""A console that is wider than this is taken to be a file or a pipe, where text is not wrapped."""
+"""A wider console is assumed to be a file or a pipe, and its text is not wrapped."""
 
 
 def print_text(console: Console, text: str, label: str = "", label_style: str = "", style: str = "") -> None:
@@ -50,7 +50,7 @@ def print_lines(console: Console, lines: Iterable[str]) -> None:
 
 
 def print_preformatted(console: Console, lines: Iterable[str]) -> None:
-    """Print lines whose whitespace is significant, such as a diff, without wrapping or reformatting them."""
+    """Print lines with significant whitespace, such as a diff, without wrapping or reformatting them."""
     # Write to the file directly, because rich would take a minute for a large diff.
     console.file.writelines(f"{strip_controls(line)}\n" for line in lines)
     console.file.flush()
@@ -86,8 +86,8 @@ def print_columns(
 ) -> None:
     """Print rows as columns that are two spaces apart. ``min_widths`` has the minimum widths of the first columns.
 
-    On a terminal, long texts wrap between words. A word that is too long for its column, such as a path, is not split.
-    The terminal wraps it instead, so that it can still be copied.
+    On a terminal, long texts wrap between words. If a word, such as a path, is too long for its column, no line break
+    is inserted into it, so that it can still be copied.
     """
     table = [[cell if isinstance(cell, Text) else Text(cell) for cell in row] for row in rows]
     if not table:

@@ -1,4 +1,4 @@
-"""Shows the progress of a run on a terminal, with one line per host that is redrawn continuously."""
+"""Shows the progress of a running plan on a terminal. Each host has one line, which is redrawn continuously."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ REFRESHES_PER_S = 8
 MAX_HOSTS_IN_FULL_VIEW = 20
 """With up to this many hosts, every host has a line on the screen."""
 SHORT_VIEW_LINES = 10
-"""With more hosts, only this many lines are shown: failed hosts first, then those that have been busy the longest."""
+"""With more hosts, only this many lines are shown: first failed hosts, then those with the oldest running steps."""
 
 _STYLES = {ACTING: "cyan", WAITING: "yellow", FAILED: "bold red", ALREADY_DONE: "dim", "done": "green"}
 
 
 class LiveReporter:
-    """A ``ports.Reporter`` for terminals. Use it as a context manager, which removes the live display on exit.
+    """A ``ports.Reporter`` for terminals. Use it as a context manager; the live display is removed on exit.
 
     Finished phases, failures and notes are printed as ordinary lines above the display, and remain on the screen.
     """
@@ -66,13 +66,16 @@ class LiveReporter:
         self._board.phases = phases
 
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
-        """Print the end of the previous phase, and show the new one."""
+        """Print that the previous phase is done, and show the new phase."""
         self._print_phase_end("done")
         self._board.start_phase(name, title, hosts)
         self._show()
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
-        """Update the host's line. Also print a permanent line if the step failed or, if verbose, finished."""
+        """Update the host's line, and print a permanent line if the step failed.
+
+        With ``verbose``, print a permanent line for every finished step.
+        """
         line = self._board.record_step(host, step, state, detail)
         if state == FAILED:
             took = format_duration(line.took_s or 0)
@@ -86,10 +89,10 @@ class LiveReporter:
         if self._board.phase_name or done_bytes < total_bytes:
             self._show()
         else:
-            self._hide()  # a prompt for the operator may follow before the first phase
+            self._hide()  # the first phase has not started, and the operator may be prompted next
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        """Show why the phase's barrier is still waiting for each host."""
+        """Show why each host has not yet passed the barrier, the check that ends the phase."""
         self._board.record_barrier_reasons(reasons)
 
     def note(self, text: str) -> None:
@@ -99,7 +102,7 @@ class LiveReporter:
         self._print(Text(prefix + printable(text)))
 
     def render(self) -> RenderableType:
-        """Return the live display: the phase, then one line per host. rich calls this from its own thread."""
+        """Return the live display: the phase, then one line per host. The rich library calls this from a thread."""
         board, now_s = self._board, self._clock.monotonic()
         lines = tuple(board.lines.values())
         shown = lines if len(lines) <= MAX_HOSTS_IN_FULL_VIEW else _most_relevant(lines)[:SHORT_VIEW_LINES]
@@ -153,7 +156,7 @@ class LiveReporter:
                 live.stop()
 
     def _print(self, text: Text) -> None:
-        # A broken terminal must not stop a run, whose state is on the hosts and in the journal.
+        # A broken terminal must not stop the plan. Its progress is recorded on the hosts and in the journal anyway.
         with suppress(OSError):
             self._console.print(text, soft_wrap=True)
 
@@ -170,7 +173,7 @@ def _status_text(line: HostStatusLine, barrier_reason: str, now_s: float) -> Tex
 
 
 def _most_relevant(lines: Sequence[HostStatusLine]) -> tuple[HostStatusLine, ...]:
-    """Return the lines of the failed hosts, followed by those of the busy hosts, longest-running first."""
+    """Return the lines of the failed hosts, and then those of the busy hosts. Older steps come first."""
     relevant = (line for line in lines if line.in_progress or line.state == FAILED)
     return tuple(sorted(relevant, key=lambda line: (line.state != FAILED, line.since_s)))
 

@@ -1,4 +1,4 @@
-"""Prints the progress of a run as plain lines that are never redrawn, for logs, pipes and dumb terminals."""
+"""Prints the progress of a running plan as plain lines that are never redrawn, for logs, pipes and dumb terminals."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ REASON_INTERVAL_S = 10.0
 PROGRESS_INTERVAL_S = 10.0
 """The progress of a transfer is printed at this interval."""
 PROGRESS_STEP_PERCENT = 10
-"""The progress is printed sooner if the transfer has advanced by this many percentage points."""
+"""A transfer's progress is printed before the interval is over if it has gained this many percentage points."""
 MIN_PROGRESS_INTERVAL_S = 2.0
 """The minimum time between two progress lines, so that a fast transfer does not flood the log."""
 
@@ -37,8 +37,9 @@ MIN_PROGRESS_INTERVAL_S = 2.0
 class PlainReporter:
     """A ``ports.Reporter`` that prints lines of the form `HH:MM:SSZ host step state (12s)`.
 
-    Use it as a context manager, which runs the heartbeat thread. The reason why a host is waiting is printed when it
-    changes, but at most every 10 s per host unless ``verbose`` is set.
+    Use it as a context manager, which starts a thread that prints a heartbeat line if there has been no output for a
+    while. The reason why a host is waiting is printed whenever the reason changes. Unless ``verbose`` is set, this
+    happens at most every 10 s per host.
     """
 
     def __init__(
@@ -102,7 +103,7 @@ class PlainReporter:
             self._print(_with_host_and_step(self._board.lines[host], transfer.describe(now_s)))
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        """Print why the phase's barrier is still waiting for each host."""
+        """Print why each host has not yet passed the barrier, the check that ends the phase."""
         self._board.record_barrier_reasons(reasons)
         for host, reason in self._board.barrier_reasons.items():
             self._print_reason(host, f"{phase}.barrier", reason)
@@ -147,7 +148,7 @@ class PlainReporter:
 
     def _print(self, text: str) -> None:
         self._last_print_s = self._clock.monotonic()
-        # A broken output stream must not stop a run, whose state is on the hosts and in the journal.
+        # A broken stream must not stop the plan. Its progress is recorded on the hosts and in the journal anyway.
         with suppress(OSError, ValueError):
             self._stream.write(f"{self._clock.now_utc()[11:19]}Z {text}\n")
             self._stream.flush()

@@ -1,4 +1,8 @@
-"""Prints a plan on a console. The texts come from `core/report`; this module only lays them out."""
+"""Prints a plan on a console. The texts come from `core/report`; this module only lays them out.
+
+A plan consists of phases, and a phase consists of steps on hosts. A plan's cost is the changes to Kubernetes objects
+that the restore would undo. The point of no return is the first phase that only a rollback can undo.
+"""
 
 from __future__ import annotations
 
@@ -40,15 +44,16 @@ def print_plan(
     next_command: str = "",
     resource_costs: Sequence[ResourceCost] = (),
 ) -> None:
-    """Print what the plan would do, most important parts first, and end with ``next_command``, which runs it.
+    """Print what the plan would do, with the most important parts first.
 
     Args:
         console: The console to print on.
         plan: The plan to print.
-        verbose: 1 adds the command of every action and query; 2 also adds the text of the scripts.
-        brief: Print one line per phase instead of its steps.
-        next_command: The command that runs the plan, if any.
-        resource_costs: If given, list every changed object of these resources instead of a summary.
+        verbose: With 1, also print every command that the hosts would run. With 2, also print the scripts' text.
+        brief: Print one line per phase instead of the phase's steps.
+        next_command: The command that runs the plan, if any. It is printed last.
+        resource_costs: The changes to each Kubernetes resource since the snapshot. If they are given, every changed
+            object is listed instead of a summary.
     """
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
     print_labelled(console, (*render.subject_lines(plan), *render.summary_lines(plan)))
@@ -97,7 +102,7 @@ def _print_phase_titles(console: Console, plan: Plan) -> None:
 
 
 def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceCost]) -> None:
-    """Print the changes since the snapshot like a diff, with one line per object if ``resource_costs`` is given."""
+    """Print the changes since the snapshot in the style of a diff. With ``resource_costs``, list every object."""
     print_heading(console, "What it costs")
     print_labelled(console, cost_lines(cost))
     for change in ChangeKind:

@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from orchestrator.ports import Clock
 
 UNWRAPPED_WIDTH = 20_000
-"""The width in characters of a console that is not a terminal, so that a path or a hash in a log is never split."""
+"""The width in characters of a console that is not a terminal. It is so large that no path or hash is ever split."""
 _TRAILING_SPACES = re.compile(r" +((?:\x1b\[[0-9;]*m)*)(?=\n|$)")
 
 
 class _TrimmingStream:
-    """A stream wrapper that removes the trailing spaces with which rich pads the lines of a table."""
+    """A stream wrapper that removes trailing spaces. The rich library pads the lines of a table with them."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -40,7 +40,7 @@ class _TrimmingStream:
 def make_console(stream: TextIO) -> Console:
     """Return a console that prints text literally, without markup, emoji or automatic highlighting.
 
-    Text is wrapped only on a terminal. Other streams ignore the COLUMNS variable.
+    Text is wrapped only on a terminal. For any other stream, the COLUMNS variable is ignored.
     """
     from rich.console import Console
 
@@ -77,7 +77,7 @@ class QuietReporter:
         """Ignore the progress of a transfer."""
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        """Ignore the reasons why a barrier is waiting."""
+        """Ignore the reasons why a phase is waiting."""
 
     def note(self, text: str) -> None:
         """Write a note to the log only."""
@@ -102,10 +102,10 @@ def make_reporter(
     clock: Clock | None = None,
     phases: Sequence[str] = (),
 ) -> LiveReporter | PlainReporter | QuietReporter:
-    """Return the reporter that suits stderr. Use it as a context manager while the command runs.
+    """Return a progress reporter for stderr: a live display on a terminal, and plain lines anywhere else.
 
-    ``phases`` are the names of the plan's phases, in order, for headings such as `phase 5/12`. A run sets them itself
-    when it starts.
+    Use the reporter as a context manager while the command runs. ``phases`` are the names of the plan's phases, in
+    order, for headings such as `phase 5/12`. They can be omitted, because running a plan also sets them.
     """
     if quiet:
         return QuietReporter()

@@ -1,4 +1,7 @@
-"""Prints the status and results of runs and backups. The texts come from `core/report`."""
+"""Prints the status and results of backups and runs. A run is one execution of a plan, such as a restore.
+
+The texts come from `core/report`; this module only lays them out.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,11 @@ def print_result(
     report_path: Path | None = None,
     identity: str = "",
 ) -> None:
-    """Print the summary at the end of a run, with the path of its report if there is one."""
+    """Print the summary at the end of a run, with the path of its report if there is one.
+
+    ``total_s`` is the duration of the whole command. ``served`` is the result of checking the API servers.
+    ``identity`` is the key file that decrypts backups; the suggested next command may need it.
+    """
     *lines, last = result_lines(plan, result, total_s, str(inventory), served, identity)
     if report_path:
         lines.append(("report", str(report_path)))
@@ -68,7 +75,10 @@ def print_result(
 
 
 def print_evidence(console: Console, restored: RestoredState, evidence: Evidence) -> None:
-    """Print the contents of the restored cluster by member and by resource, and the objects that may be stale."""
+    """Print what the restored cluster contains, by etcd member and by resource, and which objects may be stale.
+
+    ``restored`` is the state that every member should report, and ``evidence`` is what was read from the cluster.
+    """
     print_heading(console, "What the restored cluster holds")
     tables = [member_rows(evidence, restored)] if evidence.members else []
     tables += [resource_rows(evidence)] if evidence.resources else []
@@ -106,8 +116,9 @@ def print_status(
 ) -> None:
     """Print the status of a run.
 
-    The output starts with a one-sentence summary and the commands that continue the run. It then shows who has claimed
-    the masters, the state of each phase and host, and the journal entries in ``history``.
+    The output starts with ``outlook``: a one-sentence summary and the commands that continue the run. Next come the
+    ``claims``, which show who has locked each master, and the state of each phase and host according to ``records``.
+    The output ends with ``history``, the events of the local journal.
     """
     print_text(console, printable(outlook.sentence), style="bold")
     print_stopped_components(console, outlook.down)
@@ -166,7 +177,10 @@ def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text,
 
 
 def _describe_host_states(plan: Plan, phase_state: PhaseState) -> Text:
-    """List the hosts by state if their states differ or they are running or in doubt, followed by any reasons."""
+    """Return the details of a phase's row: its hosts grouped by state, and then any reasons for those states.
+
+    The hosts are listed only if their states differ, or if they are running or in doubt (an action failed or died).
+    """
     text = Text()
     groups = [(state, hosts) for state, hosts in phase_state.hosts.items() if hosts]
     if len(groups) > 1 or (groups and groups[0][0] in (ProgressState.DOUBT, ProgressState.RUNNING)):
@@ -190,6 +204,10 @@ def print_backup(
     comparison: ConsistencyResult | None = None,
     secrets: StoredArchive | None = None,
 ) -> None:
-    """Print which backup was saved, which host it came from, and which old backups were deleted."""
+    """Print which backup was saved, which host it came from, and which old backups were deleted.
+
+    ``failed`` has the masters that provided no snapshot, each with the reason. ``comparison`` is the result of
+    comparing the masters' snapshots, and ``secrets`` is the archive of the masters' files, if one was stored.
+    """
     archive = archive_lines(secrets) if secrets else ()
     print_pairs(console, (*backup_lines(path, metadata, removed, failed, comparison), *archive))

@@ -1,4 +1,8 @@
-"""Builds the text that is sent to a host's shell. This is the only place where values become command lines."""
+"""Builds the text that is sent to a host's shell. This is the only place where values become command lines.
+
+A query is a command that only reads. An action is a command that changes the host. The files host.sh and act.sh are in
+`templates/`: host.sh defines shell functions, and act.sh runs an action detached from the connection.
+"""
 
 from __future__ import annotations
 
@@ -26,15 +30,15 @@ Any output before the marker comes from the login scripts or is a warning from s
 _USE_GNU_SYNC = 'if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi\n'
 """Shell code that makes `sync` run GNU's version, which Ubuntu installs as `gnusync`.
 
-The uutils version of `sync FILE` flushes all disks, and its `--data` option ignores errors.
+The `sync` of uutils (the Rust coreutils) flushes all disks even if given a file, and its `--data` ignores errors.
 """
 
 
 def query_argv_and_stdin(command: Command) -> tuple[tuple[str, ...], bytes]:
-    """Return the command line and the standard input that run a query (a read-only command).
+    """Return the command line and the standard input for running a query.
 
     The timeout is also enforced on the host, because a query must not leave a process behind. The locale is set to C,
-    so that the output is in English whatever the login user's language is.
+    so that the output is in English regardless of the login user's language.
     """
     timeout_argv = ("timeout", "-k", "5", str(math.ceil(command.timeout_s) + 1))
     if command.script:
@@ -58,7 +62,10 @@ def _pipeline(argv: Sequence[str], stdin: bytes) -> str:
 
 
 def query_after_actions(command: Command) -> str:
-    """Return shell code to append to a call of `act` in host.sh, which runs the query if all actions succeeded."""
+    """Return shell code that runs the query if all preceding actions succeeded.
+
+    The code must follow a call of `act`, the function of host.sh that runs actions.
+    """
     return (
         f'[ -z "$all_done" ] || {{ printf %s {shlex.quote(QUERY_SEPARATOR)}; '
         f"{_pipeline(*query_argv_and_stdin(command))}; }}"
@@ -68,8 +75,8 @@ def query_after_actions(command: Command) -> str:
 def wrap_streaming_script(text: str) -> bytes:
     """Return the input that makes `sh -s` run a script whose standard input stays open.
 
-    The shell prints the start marker after it has read the whole script. Everything that is sent after the marker
-    appears goes to the script's standard input.
+    The shell prints the start marker after it has read the whole script. Once the caller has seen the marker, anything
+    else that it sends goes to the script's standard input.
     """
     return f"{{\n{_PRINT_START_MARKER}{text}\nexit\n}}\n".encode()
 
@@ -77,8 +84,8 @@ def wrap_streaming_script(text: str) -> bytes:
 def wrap_script(text: str) -> bytes:
     """Return the input that makes `sh -s` run a script whose standard input is /dev/null.
 
-    The script is wrapped in one compound command. It therefore does not run at all if it arrives truncated, and its
-    commands cannot consume the script's own text.
+    The script is wrapped in one compound command. As a result, a truncated script does not run at all, and the script's
+    commands cannot consume the rest of the script as their input.
     """
     return f"{{\n:\n{text}\n}} </dev/null\n".encode()
 
@@ -91,9 +98,9 @@ def format_function_call(function: str, *values: object) -> str:
 def action_script(command: Command) -> str:
     """Return the script that act.sh runs for an action.
 
-    If the command is a script, this is its text with its variables and arguments set. Otherwise the shell replaces
-    itself with the executable. An executable, such as a hook, gets the usual umask, because other users may need to
-    read the files that it creates.
+    If the command is a script, the result is the script's text, preceded by code that sets its variables and arguments.
+    Otherwise the command is an executable, such as an operator's hook, and the result runs it with `exec`. The
+    executable gets the usual umask of 022, because other users may need to read the files that it creates.
     """
     if command.script:
         return (

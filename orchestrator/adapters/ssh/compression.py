@@ -1,8 +1,9 @@
-"""Compresses a file while it is sent, frame by frame in threads, unless sending it uncompressed is faster.
+"""Compresses a file while it is being sent, unless sending it uncompressed is faster.
 
-Each frame is independent, and `zstd -d` and `gzip -d` read consecutive frames as one stream. A transfer can therefore
-resume at any byte, regardless of which sender compressed the earlier bytes. A frame may also hold uncompressed data,
-so the sender can turn compression on or off at any frame without telling the receiver.
+The file is split into frames, which are compressed independently in threads. `zstd -d` and `gzip -d` read consecutive
+frames as one stream. A transfer can therefore resume at any byte, regardless of which sender compressed the earlier
+bytes. A frame may also hold uncompressed data, so the sender can turn compression on or off at any frame without
+telling the receiver.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _ZSTD_OPTIONS: dict[int, int] = {
     zstd.CompressionParameter.checksum_flag: 1,
 }
 BUFFERED_BYTES = 16 * 1024 * 1024
-"""Buffers along the route absorb about this many bytes, so the link's speed is measured only after them."""
+"""Measuring starts only after this many bytes, because buffers along the route absorb them faster than the link."""
 WINDOW_BYTES = 32 * 1024 * 1024
 """The throughput is measured over windows of this many uncompressed bytes."""
 MIN_LINK_WAIT_FRACTION = 0.2
@@ -39,15 +40,15 @@ MIN_LINK_WAIT_FRACTION = 0.2
 MIN_SPEEDUP = 1.25
 """Compression stays off only if sending uncompressed frames is this many times as fast."""
 WINDOWS_PER_TRIAL = 16
-"""The throughput with and without compression is compared again after this many windows."""
+"""The length of a cycle in windows. In each cycle, the throughput is compared once with and without compression."""
 _THREAD_COUNT = min(os.cpu_count() or 1, 4)
-"""More threads than CPUs would only compete with the event loop and delay it."""
+"""The number of compression threads. More threads than CPUs would only compete with the event loop and delay it."""
 _BLOCK_BYTES = 128 * 1024
 _thread_state = threading.local()
 
 
 class BandwidthLimit:
-    """A limit on the combined bandwidth of all streams that the laptop sends. A rate of 0 means no limit."""
+    """A limit on the combined bandwidth of all streams that this machine sends. A rate of 0 means no limit."""
 
     def __init__(self, bytes_per_s: float) -> None:
         self._rate = bytes_per_s
@@ -66,8 +67,8 @@ class BandwidthLimit:
 class CompressionTuner:
     """Measures the throughput of one stream and decides whether to compress its frames.
 
-    Compression is turned off only if the compressor is the bottleneck, and stays off only if a trial without
-    compression sent more of the file in the same time.
+    If the compressor is the bottleneck, compression is turned off as a trial. It stays off only if the trial sent the
+    file clearly faster.
 
     Attributes:
         skip_compression: Whether the next frames should be sent uncompressed.
@@ -118,7 +119,7 @@ class CompressionTuner:
 async def compressed_frames(
     source: PushSource, offset: int, compression: TransferCompression, tuner: CompressionTuner
 ) -> AsyncIterator[tuple[bytes, int]]:
-    """Yield the source's bytes from ``offset`` on as pairs of a compressed frame and its uncompressed size.
+    """Yield the source's bytes from ``offset`` on. Each item is a compressed frame and its uncompressed size.
 
     While one frame is being sent, each thread compresses one of the following frames.
     """

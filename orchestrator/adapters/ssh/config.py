@@ -1,8 +1,9 @@
-"""Builds a host's ssh_config settings, and parses the files itself where `ssh -G` cannot be used (see openssh.py).
+"""Builds asyncssh's settings for a host, either from the output of `ssh -G` or by parsing the ssh_config files.
 
-asyncssh rejects a whole file because of one line that OpenSSH accepts. Examples are a comment after a value, an
-apostrophe in a comment, a time such as `1m`, and a `Match` condition that asyncssh cannot evaluate on this laptop.
-Such a line must not lock the operator out of the hosts, so this module makes asyncssh's parser more lenient.
+The files are parsed only if `ssh -G` cannot be used (see openssh.py). asyncssh's parser rejects a whole file if it does
+not understand one line, even a line that OpenSSH accepts. Examples are a comment after a value, an apostrophe in a
+comment, a time such as `1m`, and a `Match` condition that asyncssh cannot evaluate on this machine. Such a line must
+not lock the operator out of the hosts, so this module makes the parser more lenient.
 """
 
 from __future__ import annotations
@@ -52,12 +53,13 @@ def read_config(
 ) -> SSHClientConfig:
     """Read the settings for one host from the given ssh_config files.
 
-    Raises ConfigParseError, which names the line, or OSError.
+    Raises ConfigParseError with the position of the invalid line, or OSError if a file cannot be read.
     """
     login = getpass.getuser(), user or (), address, port or ()
     settings = cast(_Config, _Config.load(None, files, False, False, False, *login))
     if SSHClientConfig.has_match_final(settings):  # ssh_config(5), Match: a second pass adds what is still unset
-        # Ignore HostKeyAlgorithms in that pass: a system's crypto policy would rank other types above the known key's.
+        # Ignore HostKeyAlgorithms in the second pass. A system-wide crypto policy sets it there, and would prefer other
+        # key types to the type of the host's known key.
         settings._options.setdefault("HostKeyAlgorithms", ())
         settings = cast(_Config, _Config.load(settings, files, False, False, True, *login))
     settings.finalize()
@@ -65,14 +67,14 @@ def read_config(
 
 
 def settings_from_options(address: str, options: Iterable[tuple[str, list[str]]]) -> SSHClientConfig:
-    """Build the settings for one host from pairs of a lower-case option name and its arguments.
+    """Build the settings for one host. Each item of ``options`` is a lower-case option name and its arguments.
 
     Raises ConfigParseError.
     """
     settings = cast(_Config, _Config.load(None, (), False, False, False, getpass.getuser(), (), address, ()))
     for name, words in options:
         option, handler = settings._handlers[name]
-        if name == "hostname":  # already expanded; the `%zone` of an IPv6 address would be mistaken for a token
+        if name == "hostname":  # do not expand it again: the `%zone` of an IPv6 address would be mistaken for a token
             settings._options[option] = words[0]
         else:
             handler(settings, option, words)
@@ -81,7 +83,7 @@ def settings_from_options(address: str, options: Iterable[tuple[str, list[str]]]
 
 
 def _lenient_handler(option: str, handler: _Handler) -> _Handler:
-    """Wrap asyncssh's handler for an option, so that it accepts the lines that OpenSSH accepts."""
+    """Wrap asyncssh's handler for an option, so that the handler accepts every line that OpenSSH accepts."""
 
     def read(config: SSHConfig, _: str, words: list[str]) -> None:
         words[:] = takewhile(lambda word: not word.startswith("#"), words)
@@ -111,7 +113,8 @@ def _time_to_seconds(time: str) -> str:
 def _sanitize_line(line: str) -> str:
     """Remove the comment from a line, so that asyncssh can split the line into words.
 
-    A line with an unterminated quote is dropped, unless it starts a block or sets an essential option.
+    If the line has an unterminated quote, return an empty string. The exceptions are `Host` and `Match` lines and
+    essential options, which are returned unchanged.
     """
     words = _WORDS.match(line)
     assert words  # the pattern also matches the empty string
@@ -161,7 +164,8 @@ class _Config(SSHClientConfig):
         )
     }
 
-    _percent_expand = set()  # noqa: RUF012 - asyncssh would expand after each included file, before the host is known
+    # Expand no tokens while parsing: asyncssh would do so after each included file, before the host name is known.
+    _percent_expand = set()  # noqa: RUF012 - the base class declares this attribute
 
     def has_match_final(self) -> bool:
         """Return False, so that asyncssh does not run a `Match final` pass with its own parser."""

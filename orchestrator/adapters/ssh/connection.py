@@ -1,4 +1,7 @@
-"""One SSH connection, which is opened on demand, reopened when it breaks, and shared by all hosts that use it."""
+"""One SSH connection, which is opened on demand and reopened when it breaks.
+
+The connection to a bastion is shared by all hosts behind that bastion.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +34,10 @@ from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RE
 log = logging.getLogger(__name__)
 
 _CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
-"""Prefer AES-GCM to the other default ciphers.
+"""The cipher preference. The leading `^` puts AES-GCM before the other default ciphers.
 
 AES-GCM takes one OpenSSL call per packet, while ChaCha20, asyncssh's first choice, takes four. On an idle machine,
-sending 1 GiB costs the laptop 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
+sending 1 GiB with AES-GCM costs the client 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
 """
 
 
@@ -43,8 +46,12 @@ class Timeouts:
     """How long to wait for a host. All times are in seconds.
 
     Attributes:
+        connect_timeout_s: How long connecting, logging in or opening a session may take.
+        connect_tries: How many times the first connection to a host is tried.
         reconnect_s: How long to keep trying to reconnect to a host that was reachable before.
-        join_s: How long a single call waits for a running action to finish before the call is repeated.
+        keepalive_s: The interval of SSH keep-alive messages.
+        heartbeat_s: The interval of the heartbeats that show a host that this program is still working on it.
+        join_s: How long one SSH call waits for a detached command on the host. The call is then repeated.
         stall_s: How long the transfer of one chunk of a file may take.
         factor: The multiplier for the timeouts of commands, set by `--host-timeout`.
     """
@@ -76,7 +83,12 @@ class Timeouts:
 class SshError(Exception):
     """A command could not be run on a host, or its output did not arrive.
 
-    This error never leaves the SSH adapter: the methods that implement the ports convert it to a return value.
+    This error never leaves the SSH adapter. The methods that implement the interfaces in `ports` convert it to a return
+    value.
+
+    Attributes:
+        failure: The kind of failure, such as an unreachable host or a refused login.
+        detail: The message for the operator.
     """
 
     def __init__(self, failure: Failure, detail: str) -> None:
@@ -95,10 +107,13 @@ def is_worth_retrying(error: BaseException) -> bool:
 
 
 class Connection:
-    """The connection to one endpoint. ``via`` is the connection to the endpoint's bastion, if it has one.
+    """The connection to one endpoint, which is an sshd together with the settings for logging in to it.
+
+    ``via`` is the connection to the endpoint's bastion, if the endpoint has one.
 
     Attributes:
-        host_key: The fingerprint of the host key, if the key is trusted or no key is known for the host yet.
+        host_key: The fingerprint of the key that the host presented. It is set only if the key is trusted, or if no key
+            is known for the host yet.
         public_key: The trusted host key in known_hosts format, after a successful login.
         login: The name of the user who is logged in.
     """
@@ -127,7 +142,7 @@ class Connection:
         return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
 
     def clone(self) -> Connection:
-        """Return a new, unopened connection to the same endpoint, for a host that limits sessions per connection."""
+        """Return a new, unopened connection to the same endpoint. This helps if sshd limits sessions per connection."""
         return Connection(self.endpoint, self._via, self._timeouts)
 
     async def ensure_connected(self) -> asyncssh.SSHClientConnection:
@@ -150,7 +165,7 @@ class Connection:
             self._proxy = None
 
     async def close(self) -> None:
-        """Close the connection, or abort it if the host does not confirm in time, and stop its ProxyCommand."""
+        """Close the connection and stop its ProxyCommand. If the host does not confirm in time, abort instead."""
         if self._connection is not None:
             connection, self._connection = self._connection, None
             proxy, self._proxy = self._proxy, None
@@ -198,7 +213,7 @@ class Connection:
         endpoint, timeouts = self.endpoint, self._timeouts
         settings = asyncssh.SSHClientConnectionOptions(config=None, client_keys=None)
         settings.config = endpoint.settings or settings.config
-        # ConnectTimeout can only extend our timeout, because in OpenSSH it covers only a part of the login.
+        # The ssh_config's ConnectTimeout may only extend our timeout: OpenSSH applies it to just a part of the login.
         timeout_s = max(timeouts.connect_timeout_s, endpoint.connect_timeout_s)
         async with asyncio.timeout(2 * timeout_s), contextlib.AsyncExitStack() as stack:
             sock = None
@@ -225,7 +240,7 @@ class Connection:
                 agent_identities=None,
                 agent_forwarding=False,
                 x11_forwarding=False,
-                # Large data is already compressed, and zlib here would block the event loop: 38 s per GiB.
+                # Large data is already compressed, and SSH's zlib would block the event loop for 38 s per GiB.
                 compression_algs=("none", "zlib@openssh.com"),
                 request_pty=False,
                 command=None,
@@ -262,7 +277,7 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
 
 
 def _describe_network_error(error: Exception) -> str:
-    """Return a message such as `no route to host`, where asyncio has only "[Errno 113] Connect call failed (...)"."""
+    """Turn asyncio's "[Errno 113] Connect call failed (...)" into a message such as `no route to host`."""
     if isinstance(error, socket.gaierror):
         return f"cannot resolve the address: {error.strerror}"
     numbers = dict.fromkeys(re.findall(r"\[Errno (\d+)\]", str(error)))  # one per address that the name resolves to
@@ -270,9 +285,9 @@ def _describe_network_error(error: Exception) -> str:
 
 
 def _key_problem_hint(endpoint: Endpoint) -> str:
-    """Return a hint to append to a refused login, or an empty string if no key file has a problem.
+    """Return a hint to append to the message of a refused login, or an empty string if no key file has a problem.
 
-    The most likely cause is a key that has a passphrase and is not in the ssh-agent.
+    The most likely problem is a key that has a passphrase and is not in the ssh-agent.
     """
     files = [Path(key) for key in endpoint.keys] or sorted(Path("~/.ssh").expanduser().glob("id_*"))
     for file in files:

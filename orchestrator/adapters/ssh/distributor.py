@@ -1,4 +1,8 @@
-"""Copies a file to several hosts over SSH: finds out how much of it each host has, and sends the rest along chains."""
+"""Copies a file to several hosts over SSH.
+
+This module finds out how much of the file each host already has, and sends the rest along chains. In a chain, each host
+forwards the file to the next. An interrupted copy leaves a partial file, from which the next try resumes.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +26,10 @@ class SshFileDistributor:
     """The SSH implementation of ``ports.FileDistributor``.
 
     Attributes:
-        hosts: For each connected host, a function that returns its ``RelayHost``. Call it only after the host has been
-            settled, which binds the host to a run.
-        relay: The links between the masters, and the compression to use.
-        limit: The limit on the laptop's upload bandwidth.
+        hosts: For each connected host, a function that returns its ``RelayHost``. The function may be called only after
+            ``Remote.settle`` has taken over the host.
+        relay: The SSH routes between the masters, and the compression to use.
+        limit: The limit on this machine's upload bandwidth.
     """
 
     hosts: Mapping[str, Callable[[], RelayHost]]
@@ -41,7 +45,7 @@ class SshFileDistributor:
     async def received_bytes(self, host: str, job: TransferJob) -> int | ActionOutcome:
         """Return the number of verified bytes that the host already has, or an outcome if there is nothing to send.
 
-        As in a push to a single host, the partial file of an earlier try is taken over under a new name.
+        If an earlier try left a partial file, that file is renamed, so that only this try can write to it.
         """
         relay_host, path = self.hosts[host](), job.paths[host]
         part_path = self._part_paths[host] = f"{path}.part.{job.attempt}.{next(self._try_numbers)}"
@@ -64,8 +68,11 @@ class SshFileDistributor:
 
 
 async def _resume_offset(job: TransferJob, part: PartialUpload) -> int | ActionOutcome:
-    """Return the offset to resume from, or a failure if the host has a whole but wrong file. Raises HostReadError."""
+    """Return the offset at which to resume, or a failure if the host's copy is complete but has the wrong hash.
+
+    Raises HostReadError.
+    """
     offset = await count_verified_bytes(job.source, part)
-    if offset == job.source.size_bytes:  # complete, but not the file that the plan was made from
+    if offset == job.source.size_bytes:  # the copy matches the source, but the source is not the planned file
         return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {part.sha256}")
     return offset

@@ -1,6 +1,6 @@
 """Chooses the keys and certificates to offer during a login, and their order.
 
-By default sshd allows only six offers, so keys that the configuration names come before the ssh-agent's other keys.
+By default sshd lets a client offer only six keys, so the configured keys are offered before the ssh-agent's other keys.
 asyncssh on its own would offer the agent's keys first, and would not pair them with certificate files.
 """
 
@@ -30,7 +30,7 @@ _DEFAULT_FILES = ("id_ed25519", "id_ecdsa", "id_rsa", "id_ed25519_sk", "id_ecdsa
 class _Identity:
     """The key in one key file.
 
-    ``private`` is None if only an ssh-agent can sign, because the file is a public key or has a passphrase.
+    ``private`` is None if the file is a public key or has a passphrase. Only an ssh-agent can then sign with the key.
     """
 
     public_data: bytes
@@ -39,7 +39,7 @@ class _Identity:
 
 @contextlib.asynccontextmanager
 async def offered_keys(endpoint: Endpoint) -> AsyncIterator[list[SSHKeyPair]]:
-    """Yield the keys to offer, and keep the connection to the ssh-agent open so that it can sign with them.
+    """Yield the keys to offer. The connection to the ssh-agent stays open meanwhile, so that the agent can sign.
 
     Raises OSError if the key file that the inventory names cannot be read.
     """
@@ -113,7 +113,7 @@ def _plain_key(pair: SSHKeyPair) -> bytes:
 def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertificate]]:
     """Read the endpoint's key files and certificate files.
 
-    They are read again for each login, because short-lived certificates may be renewed during a run.
+    The files are read again for each login, because short-lived certificates may be renewed while a command runs.
     """
     files = endpoint.keys or tuple(str(Path("~/.ssh", name).expanduser()) for name in _DEFAULT_FILES)
     identities = []
@@ -147,7 +147,7 @@ def _without_comment(content: bytes) -> bytes:
 
 @lru_cache(maxsize=64)
 def _parse_identity(content: bytes, public: bytes) -> _Identity | None:
-    """Parse a key file, and fall back to its `.pub` file, whose content is ``public``.
+    """Parse the ``content`` of a key file. If that fails, parse ``public``, the content of its `.pub` file.
 
     The result is cached, because validating an RSA key takes longer than a login.
     """

@@ -1,6 +1,6 @@
 """Verifies host keys, and explains to the operator why a key is not trusted.
 
-The check never relies on asyncssh's defaults, with which an empty list of known hosts would disable verification.
+The check never relies on asyncssh's defaults, because they disable verification if the list of known hosts is empty.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ _PLAIN_ALGORITHMS = (
     "rsa-sha2-512",
     "rsa-sha2-256",
 )
-"""The order is OpenSSH's (ssh_config(5), HostKeyAlgorithms): a host has several keys, and `ssh` records the first."""
+"""The host key algorithms other than certificates, in OpenSSH's order (ssh_config(5), HostKeyAlgorithms).
+
+The order matters because a host has several keys, and `ssh` records only the first of them in known_hosts.
+"""
 
 
 def fingerprint(key: asyncssh.SSHKey) -> str:
@@ -38,7 +41,7 @@ def fingerprint(key: asyncssh.SSHKey) -> str:
 class HostKeyCheck(asyncssh.SSHClient):
     """Verifies the host key of one connection, and records what is needed to explain a failed login.
 
-    If the inventory pins keys for the host, only those keys are trusted. Otherwise the known_hosts files decide.
+    If the inventory pins (lists) keys for the host, only those are trusted. Otherwise the known_hosts files decide.
 
     Attributes:
         presented_key: The key that the host presented, if it is in no known_hosts file.
@@ -60,9 +63,11 @@ class HostKeyCheck(asyncssh.SSHClient):
 
         asyncssh on its own requests only the types of the known keys. A rebuilt host may have no key of those types,
         and would then disconnect before it could present its new key.
+
+        The result is empty if the ssh_config's HostKeyAlgorithms has patterns, which asyncssh then evaluates itself.
         """
         configured = self._endpoint.host_key_algorithms
-        if re.search(r"^[-+^]|[*?!]", configured):  # patterns occur only without `ssh -G`, which expands them
+        if re.search(r"^[-+^]|[*?!]", configured):  # `ssh -G` expands patterns, so only the built-in parser leaves any
             return ()
         keys, ca_keys, *_ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
         certificates = get_default_certificate_algs() if ca_keys else []
@@ -75,18 +80,18 @@ class HostKeyCheck(asyncssh.SSHClient):
         return tuple(dict.fromkeys([*(name for name in preferred if name in allowed), *plain]))
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Accept a key that is in no known_hosts file only if the inventory pins it. asyncssh calls this method."""
+        """Return whether the inventory pins the key. asyncssh calls this for a key that is in no known_hosts file."""
         self.presented_key, self._address = key, addr
         return fingerprint(key) in self._pins
 
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Reject a host certificate whose CA is in no known_hosts file. asyncssh calls this method."""
+        """Reject a host certificate. asyncssh calls this only if the certificate's CA is in no known_hosts file."""
         self.presented_key, self._address = key, addr
         return False
 
     @property
     def is_unknown_host(self) -> bool:
-        """Whether the host presented a key, and neither the inventory nor a known_hosts file has a key for it."""
+        """Whether the host presented a key, but no key for the host is in the inventory or a known_hosts file."""
         return self.presented_key is not None and not self._pins and not self._known_keys_by_file()
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
@@ -138,7 +143,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         return self._endpoint.port if self._endpoint.port != DEFAULT_PORT else None
 
     def _known_keys_by_file(self) -> dict[Path, list[str]]:
-        """Return the types and fingerprints of this host's keys in each known_hosts file that has any."""
+        """Return the types and fingerprints of this host's known keys, by known_hosts file."""
         keys_by_file: dict[Path, list[str]] = {}
         for path in self._endpoint.known_hosts:
             keys = _read_known_hosts((path,)).match(self._endpoint.known_as, self._address, self._port)[0]
@@ -169,7 +174,7 @@ class HostKeyCheck(asyncssh.SSHClient):
 
 
 class _KnownHosts(asyncssh.SSHKnownHosts):
-    """known_hosts entries that match host names case-insensitively, as in OpenSSH, and keep all revocations."""
+    """A set of known_hosts entries. As in OpenSSH, host names match case-insensitively, and no revocation is lost."""
 
     def match(self, host: str, addr: str, port: int | None) -> Any:
         """Return the entries for a host.
@@ -214,7 +219,7 @@ def _parse_files(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...])
 
 
 def _load(entries: asyncssh.SSHKnownHosts, path: Path) -> None:
-    """Add the entries of one file. As in OpenSSH, an invalid line is skipped, since it makes no key trusted."""
+    """Add the entries of one file. As in OpenSSH, an invalid line is skipped, which is safe: it trusts no key."""
     try:
         lines = read_lines(path)
     except OSError:

@@ -1,4 +1,4 @@
-"""Resolves a host's settings with `ssh -G`, so that the ssh_config is interpreted as by the operator's own `ssh`."""
+"""Resolves a host's settings with `ssh -G`, so that the ssh_config means the same here as for the operator's `ssh`."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ _Lookup = tuple[tuple[str, ...], str, str | None, int | None]
 
 
 class SshConfigResolver:
-    """Looks up and caches ssh_config settings. Each lookup runs once, even if many threads need the same bastion."""
+    """Looks up and caches ssh_config settings. Each lookup runs once, even if many threads request it together."""
 
     def __init__(self) -> None:
         self._locks: dict[_Lookup, threading.Lock] = {}
         self._settings: dict[_Lookup, SSHClientConfig] = {}
 
     def settings(self, configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig:
-        """Return the settings for one login, from `ssh -G` or else from the built-in parser.
+        """Return the settings for one login, from `ssh -G` or else from the built-in parser in config.py.
 
         Raises UsageError, ConfigParseError or OSError.
         """
@@ -68,7 +68,7 @@ def _settings_from_openssh(
 ) -> SSHClientConfig | None:
     """Return the settings according to `ssh -G`.
 
-    Return None if `ssh` is not installed or rejects the files, as it does if one starts with a byte order mark.
+    Return None if `ssh` is not installed or rejects the files, for example because of a byte order mark.
     """
     ssh = shutil.which("ssh")
     if ssh is None or not configs:
@@ -95,7 +95,8 @@ def _openssh_defaults(ssh: str) -> _OptionValues:
 def _config_options(configs: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
     """Yield the command-line options that make `ssh` read the given files.
 
-    Without options, `ssh` takes the home directory from the user database and ignores $HOME.
+    No options are needed for the default files, unless $HOME differs from the home directory in the user database.
+    `ssh` uses the user database and ignores $HOME.
     """
     if configs == default_configs() and Path.home() == _account_home():
         yield ()
@@ -117,9 +118,9 @@ def _account_home() -> Path:
 
 
 def _dump_config(argv: Sequence[str]) -> _OptionValues:
-    """Run `ssh -G` and return the values of each option, or an empty dictionary if it fails.
+    """Run `ssh -G` and return the values of each option, or an empty dictionary if the command fails.
 
-    Raises UsageError if it hangs.
+    Raises UsageError if the command hangs.
     """
     # Use a file instead of a pipe, because a `Match exec` may leave a daemon behind that keeps stderr open.
     with tempfile.TemporaryFile() as stderr:
@@ -166,7 +167,7 @@ def _relevant_options(dump: _OptionValues) -> Iterator[tuple[str, list[str]]]:
 def _split_paths(text: str) -> list[str]:
     """Split a list of paths that `ssh -G` printed.
 
-    Paths that contain spaces are not quoted, so ambiguous cases are decided by which files exist.
+    `ssh -G` does not quote a path that contains spaces. An ambiguous case is decided by checking which files exist.
     """
     paths: list[str] = []
     for piece in re.split(r" (?=[/~])", text):
@@ -177,7 +178,11 @@ def _split_paths(text: str) -> list[str]:
 
 
 def _in_both_homes(path: str) -> list[str]:
-    """Return the path, preceded by its counterpart below $HOME if `ssh` expanded `~` to a different directory."""
+    """Return the paths that a path from `ssh -G` may stand for.
+
+    `ssh` expands `~` to the home directory in the user database. If $HOME differs and the path is in that directory,
+    the same path under $HOME is returned first.
+    """
     home = _account_home()
     if home == Path.home() or not Path(path).is_relative_to(home):
         return [path]

@@ -1,6 +1,6 @@
-"""Tries each sudo password on one host before it is sent to the others.
+"""Tries each sudo password on one host before the password is sent to the other hosts.
 
-If hosts share their accounts, the failed attempts on all hosts add up, and a wrong password would lock the account.
+If the hosts share their accounts, failed attempts on all hosts add up. One wrong password could then lock the account.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class WrongPasswordError(SshError):
 
 
 class PasswordGate:
-    """Obtains sudo passwords one host at a time, and never sends a password that a host has rejected.
+    """Obtains sudo passwords for one host at a time, and never sends a password that a host has rejected.
 
     ``get_password`` takes a host's name and returns its password. It may prompt the operator.
     """
@@ -32,9 +32,9 @@ class PasswordGate:
         self._refused_by: dict[tuple[str, str], str] = {}
 
     async def authenticate(self, host: str, user: str, try_password: Callable[[str], Awaitable[None]]) -> None:
-        """Call ``try_password`` with the host's password, unless a host has already rejected it for this user.
+        """Call ``try_password`` with the host's password, unless any host has rejected that password for this user.
 
-        Other hosts wait until the first try of a new password has finished. Raises SshError.
+        While a new password is being tried for the first time, all other hosts wait. Raises SshError.
         """
         async with self._lock:
             password = await self._get_password(host)

@@ -1,7 +1,7 @@
 """The pool of SSH connections to an inventory's hosts. Each connected host is represented by an ``SshRemote``.
 
-An action keeps running on the host when its connection breaks. The connection is then reopened, and the laptop
-reattaches to the action; see ``templates/host.sh``.
+A command that changes a host keeps running there when the connection breaks. The connection is then reopened, and this
+program reattaches to the command; see ``templates/host.sh``.
 """
 
 from __future__ import annotations
@@ -30,16 +30,19 @@ if TYPE_CHECKING:
     from orchestrator.core.transfer.relay import Relay
 
 MAX_CONCURRENT_LOGINS = 16
-"""The limit on concurrent logins. A hardware token signs about three times a second, and a login may take 10 s."""
+"""The number of login slots. A hardware token signs about three logins a second, and a login times out after 10 s."""
 
 SLOT_S = CONNECT_S / 2
-"""How long one login may occupy a login slot. A host that takes longer to respond uses neither CPU nor signatures."""
+"""How long one login may occupy a login slot.
+
+A slower login continues without a slot, because it is only waiting for the host and uses neither the CPU nor the token.
+"""
 
 MAX_CONCURRENT_LOOKUPS = 8
 """The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
 
 OPEN_FILES_LIMIT = 10240
-"""The limit on open files to request, since each host needs a few descriptors.
+"""The value to which the limit on open files is raised, since each host needs a few descriptors.
 
 macOS allows 256 by default, and rejects any limit above this value.
 """
@@ -49,7 +52,7 @@ class ConnectionPool:
     """The connections to an inventory's hosts: one per host, and one per bastion for all hosts behind it.
 
     ``templates`` maps the name of each script template to its text. ``sudo_password`` takes a host's name and returns
-    its password. It is called only if sudo requires a password, and for one host at a time.
+    the host's sudo password. The function is called only if sudo requires a password, and for one host at a time.
     """
 
     def __init__(
@@ -78,7 +81,7 @@ class ConnectionPool:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await asyncio.gather(*(remote.close() for remote in self._remotes.values()))
-        # Close the connections that have no remote. A bastion is closed only after the hosts behind it.
+        # Close the remaining connections, such as those to bastions. A bastion is closed after the hosts behind it.
         remaining = list(self._connections_by_endpoint.items())
         while remaining:
             bastions = {endpoint.via for endpoint, _ in remaining}
@@ -101,7 +104,7 @@ class ConnectionPool:
         return Connections({name: self._remotes[name] for name in hosts if name not in failures}, failures)
 
     async def _resolve_routes(self, names: Sequence[str]) -> None:
-        """Compute the routes of the hosts that use an ssh_config, concurrently in threads. Raises UsageError."""
+        """Look up the address and bastions of each host that uses an ssh_config, in threads. Raises UsageError."""
         hosts = [host for host in map(self._inventory.host, names) if host.config != "none"]
         loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
         try:
@@ -117,12 +120,12 @@ class ConnectionPool:
     def host_key(self, name: str) -> str:
         """Return the fingerprint of the key that the host presented.
 
-        The result is empty unless the key is trusted, or no key is known for this host yet.
+        The result is set only if the key is trusted, or if no key is known for this host yet. Otherwise it is empty.
         """
         return self._host_connection(name).host_key
 
     def _host_connection(self, name: str) -> Connection:
-        """Return the connection to a host. It is cached, because computing the route reads the ssh_config."""
+        """Return the connection to a host. It is cached, because creating it reads the ssh_config."""
         if name not in self._connections_by_host:
             self._connections_by_host[name] = self._endpoint_connection(
                 resolve_host_endpoint(self._inventory.host(name), self._inventory, self._resolver)
@@ -134,11 +137,15 @@ class ConnectionPool:
         return self._host_connection(name).public_key
 
     def port(self, name: str) -> int:
-        """Return the port at which the laptop reaches the host's sshd."""
+        """Return the port at which this machine reaches the host's sshd."""
         return self._host_connection(name).endpoint.port
 
     def make_distributor(self, relay: Relay, bytes_per_s: float = 0) -> SshFileDistributor:
-        """Return a distributor that copies files to the connected hosts. Settle each host before sending to it."""
+        """Return a distributor that copies files to the connected hosts.
+
+        ``relay`` has the SSH routes between the masters. ``bytes_per_s`` limits this machine's upload rate, unless it
+        is 0. Call ``Remote.settle`` on each host before sending to it.
+        """
         from orchestrator.adapters.ssh.compression import BandwidthLimit
         from orchestrator.adapters.ssh.distributor import SshFileDistributor  # most commands transfer nothing
 
@@ -153,14 +160,14 @@ class ConnectionPool:
         return self._connections_by_endpoint[endpoint]
 
     async def _open_remote(self, host: Host, connection: Connection) -> SshError | None:
-        """Log in to a host and create its remote. Return the error if that fails."""
+        """Log in to a host and create its ``SshRemote``. Return the error if that fails, and otherwise None."""
         authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
         shell = Shell(connection, self._timeouts, authenticate)
         try:
             await self._log_in(connection)
             if host.name not in self._remotes:
                 await shell.detect_sudo(host.sudo)
-                if host.role is not Role.WORKER:  # these hosts are queried more than once
+                if host.role is not Role.WORKER:  # hosts other than workers are queried more than once
                     shell.keep_shells_ready()
                 self._remotes[host.name] = SshRemote(host, shell, self._templates)
         except SshError as error:

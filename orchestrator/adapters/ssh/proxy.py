@@ -15,7 +15,7 @@ import tempfile
 import threading
 
 _EXIT_TIMEOUT_S = 1.0
-"""How long a command may take to exit after its connection has closed."""
+"""How long the ProxyCommand may take to exit after its connection has closed."""
 _STDERR_TAIL_BYTES = 1000
 
 
@@ -34,7 +34,7 @@ class ProxyProcess:
                     stdin=child_socket.fileno(),
                     stdout=child_socket.fileno(),
                     stderr=self._stderr,
-                    start_new_session=True,  # survive Ctrl-C: a run needs its connections to stop cleanly
+                    start_new_session=True,  # survive Ctrl-C: stopping a restore cleanly needs the connections
                 )
             self._cleanup = cleanup.pop_all()
 
@@ -57,7 +57,7 @@ class ProxyProcess:
         return socket.socket(fileno=descriptors[0])
 
     async def explain_failure(self, reason: str) -> str:
-        """Return the reason for a failed connection, with the command's exit status and the end of its stderr."""
+        """Return ``reason`` for a failed connection, extended by the command's exit status and last error output."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             await asyncio.to_thread(self._process.wait, _EXIT_TIMEOUT_S)
         descriptor = self._stderr.fileno()

@@ -1,7 +1,10 @@
 """Pushes (uploads) a file to one host.
 
 The data is streamed into a partial file, so an interrupted push can resume. The push succeeds only if the finished
-file has the expected sha256.
+file has the expected sha256. On the host, the shell functions of `templates/host.sh` do the work.
+
+A *run* is one execution of a plan, and each command that starts or resumes the run is a new *attempt*. Within one
+attempt, an interrupted push is repeated. Each repetition is a *try*.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from orchestrator.ports import HostReadError, Progress, PushSource
 log = logging.getLogger(__name__)
 
 MAX_TRIES = 8
+"""How many times one push is tried before it counts as lost."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +40,8 @@ class PushTarget:
 
     Attributes:
         state_dir: The directory on the host that holds the state of all runs.
-        run: The run that pushes the file.
-        attempt: The attempt of that run.
+        run: The ID of the run that pushes the file.
+        attempt: The ID of the run's current attempt. The host rejects the file if a newer attempt has taken over.
         path: The final path of the file.
         sha256: The expected hash of the file.
     """
@@ -63,7 +67,7 @@ class Pusher:
         self._try_numbers = itertools.count(1)
 
     async def push(self, progress: Progress | None) -> ActionOutcome:
-        """Push the file. A failure of the target host, or of the host that has the source, is returned, not raised."""
+        """Push the file and return the outcome. Failures of the target host or the source host are not raised."""
         try:
             if isinstance(self._source, BytesSource) and (text := self._source.inline_text):
                 return await self._store_text(text)
@@ -87,10 +91,10 @@ class Pusher:
         return outcome
 
     async def _try_once(self, progress: Progress | None) -> ActionOutcome | None:
-        """Try the push once, and return None if it should be tried again.
+        """Try the push once. Return its outcome, or None if the push should be tried again.
 
-        That is the case if the stream was interrupted, or if the partial file of an earlier try turned out to be wrong
-        and was removed.
+        Another try is needed if the stream was interrupted, or if the partial file of an earlier try turned out to be
+        wrong and was removed.
         """
         target = self._target
         part_path = f"{target.path}.part.{target.attempt}.{next(self._try_numbers)}"
@@ -129,13 +133,13 @@ class Pusher:
                 raise self._shell.unreachable_error(str(error)) from error
             exit_code = self._shell.exit_code(process)
         if exit_code and not stderr:
-            # The receiver was killed or its partial file is gone, because a later try or attempt has taken over.
-            # The next call of `part` will report that.
+            # The receiving process was killed or its partial file is gone, because a newer upload has taken over.
+            # The next try finds out more when it calls the shell function `part`.
             raise self._shell.unreachable_error(f"the receiver exited with status {exit_code}")
         return write_failure(exit_code, stderr) if exit_code else None
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
-        """Write until the source is exhausted or the receiver stops reading, in which case its exit status says why."""
+        """Send the source until it ends or the receiver stops reading. The receiver's exit status then says why."""
         async for chunk in self._source.chunks(offset):
             try:
                 process.stdin.write(chunk)
@@ -152,9 +156,17 @@ class Pusher:
 async def call_part_function(
     shell: Shell, functions: str, function: str, target: PushTarget, part_path: str, *more: str
 ) -> PartialUpload | ActionOutcome:
-    """Call a function of host.sh that operates on a partial file: `part`, `drop`, `finish`, `store` or `adopt`.
+    """Call a shell function that operates on the partial file at ``part_path``.
 
-    Return the size and hash of the partial file, or the outcome of the push if it is over. Raises SshError.
+    ``functions`` is the shell code that defines the function, and ``function`` is one of these names:
+
+    - `part` reports how much of the file the host has.
+    - `drop` deletes the partial file.
+    - `finish` verifies the partial file and gives it its final name.
+    - `adopt` gives an already verified partial file its final name.
+    - `store` writes the text in ``more`` and then acts like `finish`.
+
+    Return the size and hash of the partial file or, if the push is over, its outcome. Raises SshError.
     """
     arguments = (target.state_dir, target.run, target.attempt, target.path, target.sha256, part_path, *more)
     output = await shell.call_function(functions, function, *arguments, timeout_s=HASH_S)
@@ -172,7 +184,7 @@ async def count_verified_bytes(source: PushSource, part: PartialUpload) -> int:
 
 
 def write_failure(exit_code: int | None, stderr: bytes) -> ActionOutcome:
-    """Return the outcome for a host that could not write the file, including the host's error message."""
+    """Return the failed outcome that describes a write error on the host, with the host's error message."""
     message = stderr.decode("utf-8", "replace").strip()
     reason = "the disk is full" if "No space left" in message else (message or f"exit status {exit_code}")
     return ActionOutcome(ActionResult.FAILED, exit_code, log=message, detail=reason)

@@ -1,7 +1,7 @@
 """Shells that are started on a host in advance and wait for a script.
 
 SSH needs one round trip to open a session and another to start a command. If both are done in advance, a call takes a
-single round trip. That shortens the cluster's downtime when the network is slow.
+single round trip. This shortens the cluster's downtime during a restore over a slow network.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Process = asyncssh.SSHClientProcess[bytes]
 
 
 class ReadyShells:
-    """The shells that wait for a script on one host. ``start`` starts a new shell and may raise SshError."""
+    """The shells that wait for a script on one host. ``start`` is a function that starts one, or raises SshError."""
 
     def __init__(self, start: Callable[[], Awaitable[Process]]) -> None:
         self._start = start
@@ -33,7 +33,7 @@ class ReadyShells:
             self._shells.append(asyncio.ensure_future(self._start()))
 
     async def take(self) -> Process | None:
-        """Return a waiting shell, or None if there is none, and start a replacement."""
+        """Take a waiting shell and start a replacement. Return None if no shell is waiting."""
         shell = None
         while self._shells and shell is None:
             with contextlib.suppress(SshError):

@@ -1,8 +1,10 @@
 """Copies a file to several hosts along a chain: the first host receives it, and each host forwards it to the next.
 
-The laptop controls each host of the chain over that host's own connection, which also carries the progress reports.
-Only the file's data flows from host to host (see templates/relay.sh). It is sent with OpenSSH, using a temporary key
-that is created on the sender and never leaves it.
+The laptop (the operator's machine) controls each host over that host's own connection, which also carries the progress
+reports. Only the file's data flows from host to host, over *links*: one link joins a sender to a receiver. A sender
+logs in to its receiver with OpenSSH, using a temporary key that is created on the sender and never leaves it.
+
+On the hosts, the shell functions of `templates/relay.sh` and `templates/host.sh` do the work.
 """
 
 from __future__ import annotations
@@ -46,9 +48,10 @@ class RelayHost:
     """What a chain needs in order to run commands on one host.
 
     Attributes:
+        shell: The object that runs commands on the host.
         functions: The shell code that defines the functions of host.sh and relay.sh.
-        state_dir: The directory on the host that holds the state of all runs.
-        run: The run that last settled (took over) the host.
+        state_dir: The directory on the host that holds the state of all runs. A run is one execution of a plan.
+        run: The ID of the run that last took over the host with ``Remote.settle``.
     """
 
     shell: Shell
@@ -63,7 +66,12 @@ class SshChainTransfer:
 
     Attributes:
         hosts: For each connected host, a function that returns its ``RelayHost``.
-        part_paths: The path of each host's partial file.
+        relay: The links between the masters, and the compression to use.
+        limit: The limit on the laptop's upload bandwidth.
+        part_paths: The path of each host's partial file, which holds the bytes received so far.
+        chain: The first sender, the receiving hosts in order, and the offset at which the transfer starts.
+        job: The file to copy, and its path on each host.
+        observer: The listener for progress, results and failed links.
         name: A unique name for this transfer's working directory on the hosts.
     """
 
@@ -109,7 +117,7 @@ class SshChainTransfer:
     # --- keys -------------------------------------------------------------------------------------------
 
     async def _create_keys(self) -> Chain:
-        """Create a key on the sender of each link. Return the chain, cut off at the first link for which that fails."""
+        """Create a key on the sender of each link. Return the chain up to the first link that got no key."""
         created = await asyncio.gather(*(self._create_key(*pair) for pair in self.chain.links))
         missing = [receiver for (_, receiver), has_key in zip(self.chain.links, created, strict=True) if not has_key]
         if not missing:
@@ -154,7 +162,7 @@ class SshChainTransfer:
     async def _run_receiver(self, host: str) -> None:
         """Run the receiver on one host until it exits.
 
-        If the receiver is interrupted, no outcome is reported, and the engine puts the host into a new chain.
+        If the receiver is interrupted, no outcome is reported. The caller then puts the host into a new chain.
         """
         stderr, forwarded = b"", False
         try:
@@ -176,7 +184,7 @@ class SshChainTransfer:
             self.observer.on_finished(host, write_failure(None, stderr))
 
     def _receiver_variables(self, host: str) -> dict[str, object]:
-        """Return the variables for `take`, the function of relay.sh that receives and forwards the file."""
+        """Return the shell variables for `take`, the function of relay.sh that receives and forwards the file."""
         values: dict[str, object] = {"part": self.part_paths[host], "path": self.job.paths[host]}
         values |= {"size": self.job.source.size_bytes, "user": "", "keys": "", "line": "", "address": ""}
         if (sender := self._previous_host(host)) != LAPTOP:
@@ -187,7 +195,7 @@ class SshChainTransfer:
         return values
 
     async def _read_reports(self, host: str, process: Process) -> bool:
-        """Handle a receiver's reports until its output ends. Return whether it forwarded all data to the next host."""
+        """Handle the lines that a receiver prints, until its output ends. Return whether it forwarded all data."""
         forwarded = False
         async for report in read_lines_as_words(process):
             match report:
@@ -206,13 +214,13 @@ class SshChainTransfer:
                     outcome = await self._call_part_function(host, "adopt")
                     if isinstance(outcome, ActionOutcome):
                         self.observer.on_finished(host, outcome)
-                case ["sum", sha256]:  # incomplete or corrupt; the next call of `part` shows where to resume
+                case ["sum", sha256]:  # incomplete or corrupt; the next transfer asks the host where to resume
                     log.info("%s: the data received so far has sha256 %s", host, sha256)
-                case ["gave", code, *message]:
+                case ["gave", code, *message]:  # forwarding has ended with this exit status
                     forwarded = code == "0"
                     if not forwarded:
                         self._report_link_failure(host, " ".join(message) or f"ssh exited with status {code}")
-                case ["fenced", newer_attempt]:
+                case ["fenced", newer_attempt]:  # a newer command has taken over the host
                     self.observer.on_finished(
                         host, ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer_attempt))
                     )
@@ -242,7 +250,7 @@ class SshChainTransfer:
             await self._send_from_laptop(self._first_process.result())
 
     async def _send_from_master(self) -> None:
-        """Make the master that has the whole file send it to the first host of the chain."""
+        """Make the chain's sender, a master that has the whole file, send the file to the first host."""
         sender, receiver = self.chain.sender, self.chain.hosts[0]
         reason = "the sender exited too early"
         try:

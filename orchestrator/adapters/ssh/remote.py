@@ -1,4 +1,11 @@
-"""Runs queries, actions and file transfers on one host over SSH."""
+"""Runs queries, actions and file transfers on one host over SSH.
+
+A *query* is a command that only reads. An *action* is the command with which a named step of a plan changes the host.
+An action runs detached, so it survives a broken connection.
+
+A *run* is one execution of a plan, and each command that starts or resumes the run is a new *attempt*. An attempt first
+*settles* the host: it takes the host over and *fences* the older attempts, so that the host rejects their actions.
+"""
 
 from __future__ import annotations
 
@@ -91,7 +98,7 @@ class SshRemote:
         return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=command.timeout_s)
 
     def _scale_timeout(self, command: Command) -> Command:
-        """Apply `--host-timeout` to a command's timeout. A hook keeps the timeout that the operator gave it."""
+        """Apply `--host-timeout` to a command's timeout. An operator's hook keeps its configured timeout."""
         is_hook = command.argv[0] == "env"
         return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.timeouts.factor)
 
@@ -102,7 +109,7 @@ class SshRemote:
     async def run_actions(
         self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
     ) -> tuple[ActionOutcome, ...]:
-        """Run the actions in order until one fails, and return the outcomes up to that one.
+        """Run the actions in order until one fails, and return the outcomes up to and including the failure.
 
         If all actions succeed, ``query`` runs in the same SSH call, and the last outcome carries its output.
         """
@@ -122,9 +129,10 @@ class SshRemote:
         return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
     async def _start_or_reattach(self, values: Sequence[object], query: Command | None) -> tuple[ActionOutcome, ...]:
-        """Start the actions or reattach to them, and wait for up to ``join_s``.
+        """Start the actions or reattach to them, and wait for up to ``Timeouts.join_s``.
 
-        Return their outcomes, or an empty tuple if they are still running.
+        ``values`` are the arguments for the shell function `act`. Return the actions' outcomes, or an empty tuple if
+        the actions are still running.
         """
         if self._fenced_by:
             return (ActionOutcome(ActionResult.FENCED, detail=fenced_message(self._fenced_by)),)
@@ -137,7 +145,7 @@ class SshRemote:
             )
             outcomes = parse_action_output(output)
         except SshError as error:
-            if query:  # perhaps only the query failed; the caller runs it separately if it needs the output
+            if query:  # perhaps only the query failed, so retry without it; the caller can run the query separately
                 return await self._start_or_reattach(values, None)
             return (ActionOutcome(ActionResult.LOST, detail=error.detail),)
         except ValueError as error:
@@ -163,7 +171,7 @@ class SshRemote:
         return await Pusher(self._shell, self._functions, source, target).push(progress)
 
     def relay_host(self) -> RelayHost:
-        """Return what a transfer chain needs in order to use this host. Call ``settle`` first."""
+        """Return what is needed to forward a file through this host to other hosts. Call ``settle`` first."""
         from orchestrator.adapters.ssh.relay import RelayHost
 
         return RelayHost(
@@ -193,10 +201,10 @@ class SshRemote:
             raise HostReadError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
-        """Take the host over for this attempt, and return the markers that the run's actions have left there.
+        """Take over the host for this attempt, and return the recorded state of the run's actions there.
 
-        This waits for up to ``wait_s`` for older actions to finish, and fences older attempts so that they cannot
-        change the host any more. It then starts a heartbeat, which shows other laptops that this attempt is alive.
+        This method waits for up to ``wait_s`` for older actions to finish, and then fences the older attempts. It also
+        starts a heartbeat, which shows other operators' machines that this attempt is alive.
         """
         await self._stop_heartbeat()
         self._run, self._fenced_by = run, ""
@@ -227,7 +235,7 @@ class SshRemote:
         await self._shell.close()
 
     def _require_run(self) -> str:
-        """Return the run for which the host was last settled. Raises RuntimeError if it has not been settled."""
+        """Return the run that last settled the host. Raises RuntimeError if ``settle`` has not been called."""
         if not self._run:
             raise RuntimeError(f"{self.name}: a step or a push needs a settle first")
         return self._run

@@ -1,4 +1,6 @@
-"""Computes the route to a host. Settings come from the inventory, then the operator's ssh_config, then the defaults.
+"""Computes the route to a host: its address, its login settings and its bastions.
+
+The inventory's settings take precedence over the operator's ssh_config, which takes precedence over the defaults.
 
 asyncssh on its own would follow a ProxyJump of the ssh_config, but it would open a new connection to the bastion for
 every host and choose the known_hosts files itself. The whole route, including bastions, is therefore computed here.
@@ -30,16 +32,22 @@ class Endpoint:
     Attributes:
         name: The name to use in messages.
         address: The name or address under which the host is looked up in the ssh_config.
+        user: The login user. If it is empty, the ssh_config or the local user name decides.
         keys: The key files to offer. If there are none, the default files are tried.
         configs: The ssh_config files that apply.
         known_as: The name under which the host key is stored in known_hosts files.
-        host_key_algorithms: The ssh_config's HostKeyAlgorithms, or empty if it does not set them.
-        ciphers: The ssh_config's Ciphers, or empty if it does not set them.
-        pins: The host keys that the inventory pins.
+        known_hosts: The known_hosts files to search for the host key.
+        host_key_algorithms: The ssh_config's HostKeyAlgorithms, or empty if that option is not set.
+        ciphers: The ssh_config's Ciphers, or empty if that option is not set.
+        pins: The host keys or fingerprints from the inventory. If there are any, no other key is trusted.
         via: The bastion through which the host is reached, if any.
         required_key: The key file that the inventory names. Unlike other key files, it must exist.
-        agent: The path of the ssh-agent's socket.
-        proxy_passes_socket: The ssh_config's ProxyUseFdpass.
+        certificates: The ssh_config's CertificateFile paths.
+        identities_only: The ssh_config's IdentitiesOnly: whether to leave out the ssh-agent's other keys.
+        agent: The path of the ssh-agent's socket, or empty if there is no agent.
+        proxy_command: The ssh_config's ProxyCommand, or empty if none is used.
+        proxy_passes_socket: The ssh_config's ProxyUseFdpass: whether the ProxyCommand returns a connected socket.
+        connect_timeout_s: The ssh_config's ConnectTimeout, or 0 if that option is not set.
         settings: All options that the ssh_config sets for the host.
     """
 
@@ -107,7 +115,7 @@ def _ssh_config_endpoint(
     via: Endpoint | None,
     jumps_so_far: tuple[str, ...],
 ) -> Endpoint:
-    """Return an endpoint as the ssh_config alone defines it. ``jumps_so_far`` are the ProxyJumps that led to it."""
+    """Return an endpoint as the ssh_config alone defines it. ``jumps_so_far`` are the ProxyJumps followed so far."""
     try:
         settings = resolver.settings(configs, login.address, login.user, login.port)
     except (ConfigParseError, OSError) as error:
@@ -138,7 +146,7 @@ def _ssh_config_endpoint(
 def _proxy_jump(
     resolver: SshConfigResolver, settings: SSHClientConfig, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
 ) -> Endpoint | None:
-    """Return the last bastion of the ProxyJump option, which is reached through the others, or None."""
+    """Return the last bastion in the ProxyJump option, or None. Its ``via`` leads to the earlier bastions."""
     jumps = cast(str | None, settings.get("ProxyJump"))
     if not jumps or jumps.lower() == "none":
         return None

@@ -13,13 +13,16 @@ from orchestrator.adapters.ssh.ready_shells import Process
 from orchestrator.core.model.outcome import Failure
 
 MAX_CONNECTIONS = 4
-"""Enough for a heartbeat, a transfer and two queries on a host that allows only one session per connection."""
+"""The limit on connections to one host.
+
+If sshd allows only one session per connection, this is enough for a heartbeat, a file transfer and two other commands.
+"""
 
 
 class SessionOpener:
     """Starts commands on one host, each in its own SSH session.
 
-    ``on_refused`` is called when sshd refuses a session. It should close idle sessions.
+    ``on_refused`` is called when sshd refuses a session. That callback should close idle sessions.
     """
 
     def __init__(self, connection: Connection, timeouts: Timeouts, on_refused: Callable[[], None]) -> None:
@@ -33,7 +36,7 @@ class SessionOpener:
         """Start a command and return its process.
 
         If sshd refuses the session, try the connections in turn, because another session may have ended in the
-        meantime. Raises SshError or one of asyncssh's errors.
+        meantime. If all of them refuse, add a connection. Raises SshError or one of asyncssh's errors.
         """
         deadline_s, turn = time.monotonic() + self._timeouts.reconnect_s, 0
         while True:
@@ -60,7 +63,7 @@ class SessionOpener:
     async def _connect(self, connection: Connection) -> asyncssh.SSHClientConnection | None:
         """Return the open asyncssh connection, or None if the host does not accept an additional connection.
 
-        Raises SshError if the first connection fails.
+        Raises SshError if the connection that fails is the host's first one.
         """
         try:
             return await connection.ensure_connected()

@@ -1,4 +1,8 @@
-"""Runs commands on one host over its SSH connection, with sudo if the login user is not root."""
+"""Runs commands on one host over its SSH connection, with sudo if the login user is not root.
+
+Every command first prints a fixed line, the start marker. The marker shows that the command has started, and separates
+its output from the output of login scripts and sudo.
+"""
 
 from __future__ import annotations
 
@@ -41,12 +45,12 @@ MAX_CHANNELS = 8
 READY_SHELL_COUNT = 3
 """How many shells are started in advance to wait for the next calls.
 
-Starting a shell takes two round trips and a call takes one. With three shells, no call has to wait for one, even if two
-calls start together.
+Starting a shell takes two round trips, and a call takes one. With three shells, no call has to wait for a shell to
+start, even if two calls begin together.
 """
 
-# Test sudo with the very command that is run later, `sh -s`. If sudo needed no password for that command and we sent
-# one, the shell would run the password as its first command.
+# Test sudo with exactly the command that is run later, `sh -s`. sudoers may exempt just that command from the password.
+# If we sent a password anyway, the shell would read it and run it as its first command.
 _DETECT_SUDO = """
 who=$(id -u)
 echo "$who"
@@ -73,7 +77,10 @@ _MAX_TRIES = 5
 
 T = TypeVar("T")
 Authenticate = Callable[[str, Callable[[str], Awaitable[None]]], Awaitable[None]]
-"""A callback that takes a user name and a function that tries a password; see ``PasswordGate.authenticate``."""
+"""A callback that obtains and tests a host's sudo password; see ``PasswordGate.authenticate``.
+
+Its arguments are the user's name and a function that tries one password.
+"""
 
 
 class SudoPrefix(Enum):
@@ -109,7 +116,7 @@ class Shell:
     async def detect_sudo(self, sudo: Sudo) -> None:
         """Find out how the login user becomes root, and remember it. Raises SshError if the user cannot become root.
 
-        A user named root is not tested. If that user lacks a permission, the first query on the host will show it.
+        The check is skipped for a user named root. If that user lacks a permission, the first command will show it.
         """
         if sudo is Sudo.NEVER or self.connection.login == "root":
             return
@@ -218,8 +225,9 @@ class Shell:
     ) -> Output:
         """Run a command once and return its output.
 
-        If the command prints a file, ``file_bytes`` is the file's maximum size. With 0, the usual limits on output
-        apply. Raises SshError if the host is unreachable, sudo refuses, the command times out or prints too much.
+        If the command prints the content of a file, ``file_bytes`` is that file's maximum size. Otherwise it is 0, and
+        the usual limits on output apply. Raises SshError if the host is unreachable, if sudo refuses, or if the command
+        times out or prints too much.
         """
         async with self._channels:
             ready_shell = await self._ready_shells.take() if as_root else None
@@ -241,9 +249,9 @@ class Shell:
     ) -> Output:
         """Read a command's whole output. The first bytes must arrive within ``start_timeout_s``.
 
-        Output before the start marker is discarded, because login scripts and sudo may print. Only a missing marker
-        means that the command did not start: sudo also prints harmless warnings, for example if the host's name does
-        not resolve.
+        Output before the start marker is discarded, because login scripts and sudo may print. Such output does not mean
+        failure: sudo also prints harmless warnings, for example if the host's name does not resolve. The command has
+        failed to start only if the marker is missing.
         """
         streams = (
             read_split_at_marker(process.stdout, file_bytes or MAX_OUTPUT_BYTES),
@@ -267,7 +275,7 @@ class Shell:
 
     def _abort_unresponsive(self) -> SshError:
         """Drop the unresponsive connections, and return the error to raise."""
-        self._ready_shells.drop()  # the cause may also be that sudo is slow to start these shells
+        self._ready_shells.drop()  # stop using shells started in advance: a slow sudo may be what delayed them
         self._sessions.abort()
         return self.unreachable_error("the connection stopped responding")
 
@@ -308,9 +316,10 @@ class Shell:
     async def call_function(
         self, functions: str, name: str, *values: object, timeout_s: float, after: str = ""
     ) -> Output:
-        """Call a function of host.sh as root, then run the shell code ``after``. Repeat both if the connection breaks.
+        """Call the shell function ``name`` as root, and then run the shell code ``after``.
 
-        ``functions`` is the shell code that defines the function. ``timeout_s`` must be well above the function's own
+        If the connection breaks, both are repeated. ``functions`` is the shell code that defines the function, usually
+        from `templates/host.sh`, and ``values`` are the arguments. ``timeout_s`` must be well above the function's own
         time limit, because a timeout is treated as a broken connection.
         """
         text = wrap_script(f"{functions}\n{format_function_call(name, *values)}\n{after}")
@@ -332,7 +341,7 @@ class Shell:
             raise self.unreachable_error(f"no data for {self.timeouts.stall_s:g} s") from error
 
     def exit_code(self, process: Process) -> int:
-        """Return a process's exit status. As in a shell, it is 128 plus the signal number if a signal killed it.
+        """Return a process's exit status. As in a shell, death by a signal gives 128 plus the signal's number.
 
         Raises SshError if the connection broke before the status arrived.
         """
@@ -356,7 +365,8 @@ async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
     while chunk := await process.stderr.read(CHUNK_BYTES):
         stderr += chunk
         if stderr.count(_PROMPT) > 1:
-            # Kill sudo, because PAM would count end of input as a second failure. sshd before 7.9 ignores the signal.
+            # Kill sudo, because PAM would count the end of input as a second wrong password. sshd ignores this signal
+            # before OpenSSH 7.9.
             with contextlib.suppress(OSError):
                 process.kill()
             return None
@@ -367,7 +377,7 @@ async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
 
 
 def write_and_close_stdin(process: Process, data: bytes) -> None:
-    """Write a command's whole input and close it. If the command has already exited, its exit status says why."""
+    """Write a command's whole input, and close its stdin. Do nothing if the command has already exited."""
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(data)
         process.stdin.write_eof()

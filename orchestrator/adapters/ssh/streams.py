@@ -43,7 +43,8 @@ async def read_to_end(stream: Reader, max_bytes: int, already_read: bytes = b"")
 async def read_split_at_marker(stream: Reader, max_bytes: int, already_read: bytes = b"") -> tuple[bytes, bytes | None]:
     """Read a stream to its end, and return the data before the start marker and the data after it.
 
-    The second value is None if there is no marker. Raises OutputTooLongError.
+    The start marker is the fixed line that every command prints first, so the data before it comes from login scripts
+    or sudo. The second value is None if there is no marker. Raises OutputTooLongError.
     """
     while START_MARKER.encode() not in already_read:
         if not (chunk := await stream.read(CHUNK_BYTES)):
@@ -58,8 +59,8 @@ async def read_split_at_marker(stream: Reader, max_bytes: int, already_read: byt
 async def read_lines_as_words(process: Process) -> AsyncIterator[list[str]]:
     """Yield each line of a process's standard output as a list of words.
 
-    The iteration also stops at an incomplete line. asyncssh returns one when unread data fills the channel's window,
-    and its own iterator would then loop forever.
+    The iteration also stops at an incomplete line. asyncssh returns such a line when unread data fills the channel's
+    window. asyncssh's own iterator would loop forever in that case.
     """
     while (line := await process.stdout.readline()).endswith(b"\n"):
         yield line.decode("utf-8", "replace").split()

@@ -1,1 +1,1 @@
-"""Store backups and read snapshots: on the laptop, on a master, over SFTP or in an object store."""
+"""Store backups and read snapshots: on the operator's machine, on a master, over SFTP or in an object store."""

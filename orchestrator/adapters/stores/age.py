@@ -1,4 +1,6 @@
-"""Encrypt and decrypt files with age, through the optional library pyrage.
+"""Encrypt and decrypt files in the age format, through the optional library pyrage.
+
+In age's terms, a recipient is a public key, and an identity is a secret key.
 
 Secret keys are read only from files, so they never appear in a process list. No error message quotes the content of a
 key file.
@@ -36,7 +38,7 @@ def read_recipients(arguments: Iterable[str]) -> tuple[Any, ...]:
 
 
 def read_public_keys(arguments: Iterable[str]) -> tuple[str, ...]:
-    """Return the operator's public keys as text without comments, for the `age` binary on a host.
+    """Return the operator's public keys as text without comments, to be passed to the `age` binary on a host.
 
     The arguments are the same as for `read_recipients`. Raises UsageError.
     """
@@ -44,13 +46,13 @@ def read_public_keys(arguments: Iterable[str]) -> tuple[str, ...]:
 
 
 def _public_keys(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each public key together with its origin (the option, or a file and line) for error messages."""
+    """Yield each public key with its origin, which error messages show: the option, or a file and line number."""
     for argument in arguments:
         is_key = argument.startswith((*_PUBLIC_KEY_PREFIXES, _SECRET_KEY_PREFIX))
         lines = {0: argument} if is_key else _read_key_lines(Path(argument).expanduser())
         if not lines:
             raise UsageError(f"{argument} has no recipient (expected age1... or ssh-... in each line)")
-        # An invalid line is an error, because a recipient that was silently skipped could not decrypt the backup.
+        # An invalid line is an error. If it were silently skipped, the key's owner could not decrypt the backup.
         for number, line in lines.items():
             origin = "--encrypt-to" if is_key else f"{argument}, line {number},"
             if line.startswith(_SECRET_KEY_PREFIX):
@@ -96,7 +98,7 @@ def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
 
 
 def decrypt_bytes(content: bytes, identity: Path, name: str) -> bytes:
-    """Return the plaintext without writing it to disk.
+    """Decrypt bytes in memory, without writing the plaintext to disk. ``name`` identifies them in error messages.
 
     Raises UsageError if no key in the file ``identity`` fits, and OSError if the content is damaged.
     """
@@ -127,7 +129,7 @@ def _run_pyrage(operation: Callable[..., None], reader: IO[bytes], writer: IO[by
 class _ErrorRecordingFile:
     """A file wrapper that remembers an OSError.
 
-    pyrage reports operating system errors only as text, and does not report an error of the last write at all.
+    pyrage reports operating system errors only as text, and does not report at all that the last write failed.
     """
 
     def __init__(self, file: IO[bytes]) -> None:
@@ -152,7 +154,7 @@ class _ErrorRecordingFile:
 
 
 def _load_identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
-    """Return the usable secret keys in a file, and a suffix for error messages that lists the skipped lines."""
+    """Return the usable secret keys in a file, and a note on the unusable lines to append to error messages."""
     identities, unusable = [], []
     for number, entry in _key_entries(_read_key_lines(path)):
         try:
@@ -170,7 +172,7 @@ def _load_identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
 
 
 def _key_entries(lines: dict[int, str]) -> Iterator[tuple[int, str]]:
-    """Yield each line, or each PEM block as a whole, with the number of its first line."""
+    """Yield each entry of a key file with the number of its first line. An entry is a line or a whole PEM block."""
     remaining = iter(lines.items())
     for number, line in remaining:
         block = [line]

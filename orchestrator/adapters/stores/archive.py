@@ -1,6 +1,7 @@
-"""Read and write tar archives of hosts' files.
+"""Read and write tar archives of files from the hosts, such as their keys and certificates.
 
-Everything happens in memory, so no plaintext reaches the laptop's disk.
+A host archive holds the files of one host. A backup's secrets archive combines the files of all masters with a metadata
+file. Everything happens in memory, so no plaintext reaches the local disk.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _READ_ERRORS = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError)
 def read_host_archive(content: bytes) -> tuple[HostFile, ...]:
     """Return the files in one host's archive, sorted by path.
 
-    Raises ValueError if the archive is damaged or has an entry that is not a file, directory or link, such as a device.
+    Raises ValueError if the archive is damaged, or if it contains anything but files, directories and links.
     """
     try:
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
@@ -93,7 +94,7 @@ def write_host_archive(files: Iterable[HostFile]) -> bytes:
 
 
 def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostFile, ...]]]:
-    """Return the metadata and each host's files from an archive that `write_archive` created.
+    """Read a secrets archive that `write_archive` created. Return its metadata and each host's files.
 
     Raises ValueError if this program did not write the archive, or if a path in it escapes the archived directories.
     """
@@ -116,9 +117,9 @@ def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostF
 def write_archive(
     about: ArchiveMetadata, files_by_host: Mapping[str, Sequence[HostFile]], extra_files: Iterable[HostFile] = ()
 ) -> bytes:
-    """Return a single archive that starts with a metadata file and has one directory per host.
+    """Return a secrets archive. It starts with the metadata ``about`` and has one directory per host.
 
-    ``extra_files`` are stored next to the metadata file, for people to read. They are never put back on a host.
+    ``extra_files`` are stored next to the metadata file, for people to read. They are never restored to a host.
     """
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:

@@ -78,7 +78,7 @@ def make_codec_options(compression: str, recipients: Iterable[str]) -> CodecOpti
 
 
 def compress_and_encrypt(part: Path, options: CodecOptions) -> EncodedFile:
-    """Compress and then encrypt a file in place. The options determine which of the two steps apply.
+    """Compress and then encrypt the file ``part`` in place. ``options`` may turn off either operation.
 
     Return the size, sha256 and file name suffix of the result. Raises UsageError.
     """
@@ -154,7 +154,7 @@ def unpack(source: Path, target: Path, name: str) -> None:
 
 
 def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:
-    """Convert an error to a UsageError that blames the target's disk for a system error, and otherwise the source."""
+    """Convert an error to a UsageError. A system error is blamed on writing ``target``, and any other on the source."""
     if isinstance(error, OSError) and error.errno:
         return cannot_write_error(target, error)
     return UsageError(f"{context}: {error}")
@@ -163,7 +163,7 @@ def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:
 class _BoundedReader:
     """A file wrapper that limits the size of each read.
 
-    tarfile and zipfile read as many bytes into memory as an archive's headers specify.
+    tarfile and zipfile trust the sizes in an archive's headers, so a crafted archive could exhaust the memory.
     """
 
     def __init__(self, file: IO[bytes]) -> None:
@@ -178,7 +178,7 @@ class _BoundedReader:
 
 
 def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
-    """Yield the name and stream of every snapshot in a file, looking inside nested archives and compression.
+    """Yield the name and stream of every snapshot in a file, searching through nested archives and compressed layers.
 
     The name is the snapshot's path in the outermost archive, or empty if there is no archive.
     """

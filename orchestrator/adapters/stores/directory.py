@@ -1,6 +1,7 @@
-"""Store backups in a directory on the laptop.
+"""Store backups in a directory on the laptop (the operator's machine).
 
-Each backup has a metadata file next to it. Only the owner can read the files.
+A backup first arrives under a temporary name, as a part file (`NAME.part`). Each finished backup has a metadata file
+next to it. Only the owner can read the files.
 """
 
 from __future__ import annotations
@@ -33,6 +34,10 @@ class BackupDirectory:
     """A directory of backups on the laptop; implements ``ports.BackupStore``.
 
     A backup is normally downloaded straight into this directory, so storing it only takes a rename.
+
+    Attributes:
+        progress_label: Empty, because there is no upload whose progress could be shown.
+        spool: The writer of part files in this directory.
     """
 
     progress_label = ""
@@ -59,7 +64,7 @@ class BackupDirectory:
         return path
 
     async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
-        """Store an additional file of a backup under the name ``file``, and return its path."""
+        """Move ``part``, a backup's extra file such as its secrets archive, to the name ``file``. Return its path."""
         path = self.path / file
         try:
             self._rename(self._ensure_in_directory(part), path)
@@ -77,7 +82,7 @@ class BackupDirectory:
             os.close(directory)
 
     def _ensure_in_directory(self, part: Path) -> Path:
-        """Return the part file's path in this directory, copying it there first if necessary.
+        """Return the part file's path in this directory. If the file is elsewhere, copy it here first.
 
         A part file in a temporary directory may be on another filesystem, so it cannot simply be renamed.
         """
@@ -99,7 +104,7 @@ class BackupDirectory:
         return list_local_backups(self.path, cluster)
 
     async def remove(self, file: str) -> None:
-        """Delete a backup file and the files that belong to it."""
+        """Delete a backup file, its metadata file and its secrets archive."""
         for name in backup_file_names(file):
             (self.path / name).unlink(missing_ok=True)
 

@@ -9,9 +9,12 @@ from orchestrator.errors import UsageError, suggest_external
 from orchestrator.etcd.bbolt import read_metas
 
 STDIN = "-"
+"""The path that stands for standard input."""
+# The magic bytes that identify each compression format.
 GZIP, ZSTANDARD, BZIP2, XZ = b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ\x00"
 ZSTANDARD_SKIPPABLE = tuple(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60))
-"""A zstd file may begin with a skippable frame, as those of pzstd do (RFC 8878, 3.1.2)."""
+"""The magic bytes of zstd's skippable frames (RFC 8878, 3.1.2). Files that pzstd writes begin with such a frame."""
+# The magic bytes that identify each archive format. Those of tar are at an offset, not at the start of the file.
 ZIP, TAR, TAR_MAGIC_OFFSET = b"PK\x03\x04", b"ustar", 257
 HEAD_BYTES = 64 << 10
 """How many bytes to inspect: enough for both meta pages of a bbolt database, which are 4 KiB each on most machines."""

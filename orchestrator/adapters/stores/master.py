@@ -1,4 +1,7 @@
-"""Read snapshots and list backups on a master, over SSH."""
+"""Read snapshots and list backups on a master, over SSH.
+
+Throughout this module, ``scripts`` maps the name of each shell script in `templates/host/` to its text.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +73,10 @@ class MasterSnapshot:
         return output.stdout if output.exit_code == 0 else b""
 
     async def checksums(self) -> bytes | None:
-        """Return the content of the snapshot's checksum file, or None if there is none. Raises OrchestratorError."""
+        """Return the content of the checksum file next to the snapshot, or None if there is no such file.
+
+        Raises OrchestratorError.
+        """
         path = f"{self._path}{CHECKSUM_SUFFIX}"
         output = await self._read_head(path, MAX_CHECKSUM_BYTES)
         if output.failure:

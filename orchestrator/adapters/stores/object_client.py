@@ -1,4 +1,4 @@
-"""Configure obstore's HTTP client, resume interrupted downloads, and describe obstore's errors."""
+"""Configure the HTTP client of obstore (a library for object stores), resume its downloads, and describe its errors."""
 
 from __future__ import annotations
 
@@ -28,9 +28,12 @@ _CLIENT_SETTINGS = (
     *("http2_keep_alive_while_idle", "http2_max_frame_size", "pool_idle_timeout", "pool_max_idle_per_host"),
     *("proxy_url", "proxy_ca_certificate", "proxy_excludes", "randomize_addresses"),
 )
-"""obstore ignores these environment settings once it is given any client option, so they are passed explicitly."""
+"""The client settings that are copied from the environment.
+
+Once obstore is given any client option, it does not read these settings from the environment itself.
+"""
 _UNLIMITED_S = 365 * 86400
-"""A substitute for no timeout: obstore's timeout includes the response body and cannot be turned off."""
+"""A timeout that never expires in practice. obstore's timeout includes the response body and cannot be turned off."""
 _CHUNK_BYTES = 64 << 10
 _MAX_CAUSE_CHARACTERS = 300
 _CAUSES = (
@@ -42,8 +45,10 @@ _CAUSES = (
     (r"TimedOut|kind: Timeout", "the request timed out"),
     (r"IncompleteBody|IncompleteMessage|UnexpectedEof", "the connection was cut"),
 )
-"""Patterns for the debug section of an error, each with a readable cause. The error's own summary is nearly always just
-"error sending request"."""
+"""Patterns to search for in the debug section of an obstore error, each with a readable description of the cause.
+
+The error's own summary is nearly always just "error sending request".
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,10 +56,10 @@ class StoreTimeouts:
     """The time limits for an object store.
 
     Attributes:
-        stalled_s: The limit for a small request, and for the next 64 KiB of a download.
+        stalled_s: How long a small request, or the next 64 KiB of a download, may take.
         give_up_s: How long a download keeps retrying while no data arrives.
-        part_s: The limit for uploading one whole part, because obstore reports no progress within a part. With four
-            parts of 5 MiB in flight, the default requires 280 kbit/s.
+        part_s: How long one part of a multipart upload may take. The limit is for a whole part, because obstore reports
+            no progress within a part. With four parts of 5 MiB in flight, the default requires 280 kbit/s.
         pause_s: The shortest pause before a retry.
     """
 
@@ -73,7 +78,7 @@ def open_client(
 ) -> ObjectStore:
     """Return a client whose requests time out after ``timeout_s``, or never if that is None.
 
-    No connection is opened yet.
+    ``pause_s`` is the shortest pause before a retry. No connection is opened yet.
     """
     variables = {name: f"{_ENV_PREFIXES[location.scheme]}_{name.upper()}" for name in _CLIENT_SETTINGS}
     options: Any = {name: os.environ[variable] for name, variable in variables.items() if variable in os.environ}
@@ -83,7 +88,7 @@ def open_client(
         client_options=options,
         retry_config={
             "max_retries": retries,
-            # This allows one retry of a request that timed out. S3 accepts a request's signature for 15 minutes.
+            # Leave time for one retry of a timed-out request. S3 accepts a request's signature for only 15 minutes.
             "retry_timeout": timedelta(seconds=1.25 * (timeout_s or 60)),
             "backoff": {
                 "init_backoff": timedelta(seconds=pause_s),

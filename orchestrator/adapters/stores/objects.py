@@ -37,8 +37,11 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
 _PART_BYTES = 5 << 20
-"""The part size of an upload. It is the smallest that S3 accepts, because a broken connection repeats a whole part.
-S3's maximum of 10,000 parts then holds 48 GiB."""
+"""The size of each part of a multipart upload.
+
+This is the smallest size that S3 accepts, because a whole part must be sent again if the connection breaks. With S3's
+maximum of 10,000 parts, an upload can have 48 GiB.
+"""
 _CONCURRENT_PARTS = 4
 _PART_RETRIES = 20
 _CREDENTIALS_HINT = "docs/backup.md lists the required environment variables"
@@ -50,7 +53,7 @@ _METADATA_SERVICE = "169.254.169.254"
 class ObjectStoreFiles:
     """A location in an object store.
 
-    It implements ``ports.BackupStore`` if the location is a prefix, and ``ports.StoredSnapshot`` if it is one object.
+    The class implements ``ports.BackupStore`` for a key prefix, and ``ports.StoredSnapshot`` for a single object.
     The constructor raises UsageError if the environment lacks a setting. All methods may raise LoginError or
     OrchestratorError.
     """
@@ -70,7 +73,7 @@ class ObjectStoreFiles:
         return open_client(self._location, None, self._limits.pause_s)
 
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
-        """Upload a backup, then its metadata, and return the backup's address.
+        """Upload the local file ``part`` as a backup, then upload its metadata, and return the backup's address.
 
         An object appears only once it is complete, and counts as a backup only once its metadata exists.
         """
@@ -84,7 +87,10 @@ class ObjectStoreFiles:
     async def store_companion(
         self, file: str, part: Path, expected: FileFingerprint | SnapshotFacts, progress: Progress
     ) -> str:
-        """Upload a file, verify it by reading it back, and return its address. An existing object is refused."""
+        """Upload the local file ``part`` under the name ``file``, and return its address.
+
+        The upload is verified by reading it back. An existing object is never overwritten.
+        """
         address, key = self._location.child(file), self._key(file)
         with self._translated_errors(f"cannot store {address}"):
             await self._require_absent(key)
@@ -133,7 +139,7 @@ class ObjectStoreFiles:
             return b""
 
     async def remove(self, file: str) -> None:
-        """Delete a backup object and the objects that belong to it."""
+        """Delete a backup object, its metadata and its secrets archive."""
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
             for name in backup_file_names(file):
                 with contextlib.suppress(FileNotFoundError):
@@ -159,12 +165,16 @@ class ObjectStoreFiles:
         return b""
 
     async def checksums(self) -> bytes | None:
-        """Return the content of the snapshot's checksum file: None if there is none, empty bytes if it is too large."""
+        """Return the content of the checksum file next to the snapshot.
+
+        Return None if there is no such file, and empty bytes if the file is too large.
+        """
         key = f"{self._location.key}{CHECKSUM_SUFFIX}"
         with self._translated_errors(f"cannot read {self._location}{CHECKSUM_SUFFIX}"):
             try:
                 size_bytes = (await obstore.head_async(self._store, key))["size"]
-            except (FileNotFoundError, PermissionDeniedError):  # without list permission, S3 denies a missing key
+            # Without the permission to list, S3 reports a missing object as "access denied".
+            except (FileNotFoundError, PermissionDeniedError):
                 return None
             return b"".join([chunk async for chunk in self._download(key)]) if size_bytes <= MAX_CHECKSUM_BYTES else b""
 

@@ -1,6 +1,6 @@
 """Verify an upload by reading it back.
 
-The stores' own checksums are not used, because SFTP has none and those of object stores differ.
+The stores' own checksums are not used, because SFTP has none and each object store computes them differently.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
 _CHUNK_BYTES = 4 << 20
-"""asyncssh sends a chunk as many concurrent requests, so on a high-latency link each chunk costs one round trip."""
+"""How much to transfer at a time. asyncssh splits a chunk into concurrent requests, so it costs one round trip."""
 
 
 @contextlib.asynccontextmanager
@@ -66,7 +66,7 @@ async def open_sftp(location: SftpLocation) -> AsyncIterator[SftpFiles]:
 
 
 def _make_connection(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Connection:
-    """Create a connection and those to its bastions. The stack closes each bastion after the connection through it."""
+    """Create a connection to the endpoint and to each of its bastions. ``stack`` closes the bastions last."""
     connection = Connection(endpoint, _make_connection(endpoint.via, stack) if endpoint.via else None, Timeouts())
     stack.push_async_callback(connection.close)
     return connection
@@ -75,7 +75,7 @@ def _make_connection(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Co
 class SftpFiles:
     """A location on an SFTP server.
 
-    It implements ``ports.BackupStore`` if the location is a directory, and ``ports.StoredSnapshot`` if it is a file.
+    The class implements ``ports.BackupStore`` for a directory, and ``ports.StoredSnapshot`` for a single file.
     """
 
     def __init__(self, client: asyncssh.SFTPClient, location: SftpLocation) -> None:
@@ -85,11 +85,11 @@ class SftpFiles:
         self._base_path = location.path.removeprefix("~/") or "."  # a relative path starts at the home directory
 
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
-        """Upload and verify a backup, write its metadata file, and return the backup's address."""
+        """Upload and verify the local file ``part`` as a backup, write its metadata file, and return its address."""
         return await self._upload(name, f"{name}{metadata.suffix}", part, metadata.file, progress, metadata)
 
     async def store_companion(self, file: str, part: Path, expected: FileFingerprint, progress: Progress) -> str:
-        """Upload and verify an additional file of a backup, and return its address."""
+        """Upload and verify ``part``, a backup's extra file such as its secrets archive, and return its address."""
         return await self._upload(file, file, part, expected, progress)
 
     async def _upload(
@@ -101,14 +101,18 @@ class SftpFiles:
         progress: Progress,
         metadata: BackupMetadata | None = None,
     ) -> str:
-        """Upload to `NAME.part`, verify it by reading it back, write any metadata, and rename it to ``file_name``."""
+        """Upload the local file ``part``, and return its address on the server.
+
+        The file is written to `NAME.part` and verified by reading it back. Then the metadata, if any, is written, and
+        the file is renamed to ``file_name``.
+        """
         path, part_path = self._path(file_name), self._path(f"{name}.part")
         with self._translated_errors(f"{self._location}: cannot store {file_name}"):
             await self._make_directory()
             if await self._client.exists(path):
                 raise OrchestratorError(f"{self._location.child(file_name)} already exists", suggest_retry())
             private = asyncssh.SFTPAttrs(permissions=0o600)
-            file = await self._client.open(part_path, "xb", attrs=private)  # never touches another process's part file
+            file = await self._client.open(part_path, "xb", attrs=private)  # fails if another upload has this name
             try:
                 await self._write(file, part, progress)
             except BaseException:
@@ -180,7 +184,7 @@ class SftpFiles:
         return content
 
     async def remove(self, file: str) -> None:
-        """Delete a backup file and the files that belong to it."""
+        """Delete a backup file, its metadata file and its secrets archive."""
         with self._translated_errors(f"{self._location}: cannot remove {file}"):
             for name in backup_file_names(file):
                 with contextlib.suppress(asyncssh.SFTPNoSuchFile):
@@ -217,7 +221,10 @@ class SftpFiles:
         return b""
 
     async def checksums(self) -> bytes | None:
-        """Return the snapshot's checksum file: None if there is none, and empty bytes if access is denied."""
+        """Return the content of the checksum file next to the snapshot.
+
+        Return None if there is no such file, and empty bytes if access to the file is denied.
+        """
         path = f"{self._base_path}{CHECKSUM_SUFFIX}"
         with self._translated_errors(f"cannot read {self._location}{CHECKSUM_SUFFIX}"):
             if not await self._client.isfile(path):

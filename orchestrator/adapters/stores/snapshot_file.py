@@ -1,4 +1,4 @@
-"""Read a snapshot file on the laptop. The file is memory-mapped rather than loaded into memory."""
+"""Read a local snapshot file. The file is memory-mapped rather than loaded into memory."""
 
 from __future__ import annotations
 
@@ -30,8 +30,9 @@ def open_snapshot(
     allow_unhashed: bool = False,
     progress: Callable[[int], None] | None = None,
 ) -> ParsedSnapshot:
-    """Read a snapshot and pass every live key to the consumers.
+    """Read a snapshot, and pass every key that is not deleted to the consumers.
 
+    ``allow_unhashed`` also accepts a file that does not end with a sha256, such as a copy of a member's database.
     ``progress`` is called with the number of bytes hashed so far. Raises UsageError if the file cannot be opened, and
     SnapshotError (exit code 3) if it is truncated or damaged.
     """
@@ -47,11 +48,11 @@ def open_snapshot(
 
 
 def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
-    """Return an index of all keys in a snapshot. The file is not verified, which would take ten times longer.
+    """Return an index of all keys in a snapshot. The file is not verified, because that takes ten times as long.
 
     ``progress`` is called with the number of bytes read so far. Raises UsageError if the file cannot be opened, and
-    RefusedError if its keys cannot be read. If a ``skipped`` list is given, damaged pages are skipped and described in
-    that list instead.
+    RefusedError if its keys cannot be read. If a ``skipped`` list is given, a damaged page is not an error: the page is
+    skipped, and a description of it is appended to the list.
     """
     buffer = _map_file(path)
     try:
@@ -87,7 +88,7 @@ class _HashThread(threading.Thread):
 def verify_snapshot(path: Path, progress: Callable[[int], None]) -> Verification:
     """Verify a snapshot file. Raises UsageError if it cannot be opened.
 
-    The byte count passed to ``progress`` reaches twice the file's size, because the file is both hashed and read.
+    ``progress`` is called with byte counts. The file is hashed and also parsed, so they add up to twice its size.
     """
     buffer = _map_file(path)
     hash_thread = _HashThread(buffer, progress)

@@ -1,4 +1,4 @@
-"""Spools: private directories on the laptop that receive downloads.
+"""Spools: private directories on the operator's machine that receive downloads.
 
 A download is written to a part file (`NAME.part`). A temporary spool is deleted when the command exits.
 """
@@ -22,7 +22,7 @@ from orchestrator.errors import OrchestratorError, UsageError, suggest_external,
 
 _PREFIX = "spool-"
 _CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
-"""Deletes the directory `$1` once the shell's standard input closes, which happens however this process exits."""
+"""Deletes the directory `$1` when the shell's standard input closes, which happens even if this process is killed."""
 
 
 def create_private_file(path: Path) -> BinaryIO:
@@ -35,7 +35,7 @@ def create_private_file(path: Path) -> BinaryIO:
 
 
 class Spool:
-    """A directory for part files, created if it is missing. Raises UsageError if it is not writable."""
+    """A directory for part files. It is created if it is missing. Raises UsageError if it cannot be created."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -95,13 +95,14 @@ class Spool:
 def temporary_spool(parent: Path) -> Iterator[Spool]:
     """Yield a spool under ``parent`` that is deleted afterwards, even if this process is killed.
 
-    A snapshot contains every Secret of its cluster, so spools that a power failure left behind are deleted first. A
-    spool that is in use is recognised by the lock that its command holds.
+    Spools left behind by a power failure are deleted first, because a snapshot contains every Secret of its cluster.
+    Spools that are still in use are spared; the command that uses a spool holds a lock on it.
     """
     Spool(parent)  # creates the directory
     _require_private(parent)
     with contextlib.ExitStack() as stack:
-        with _lock_directory(parent, wait=True):  # or another command could delete the new spool before it is locked
+        # Lock the parent, so that no other command can delete the new spool before the spool itself is locked.
+        with _lock_directory(parent, wait=True):
             for leftover in parent.glob(f"{_PREFIX}*"):
                 with _lock_directory(leftover) as is_unused:
                     if is_unused:
@@ -118,7 +119,7 @@ def temporary_spool(parent: Path) -> Iterator[Spool]:
 
 
 def _require_private(directory: Path) -> None:
-    """Raise UsageError if another user could replace files in this directory, such as a verified snapshot."""
+    """Raise UsageError if another user could replace a file in this directory, such as an already verified snapshot."""
     status = directory.lstat()
     if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
         raise UsageError(
@@ -131,7 +132,8 @@ def _require_private(directory: Path) -> None:
 def _lock_directory(directory: Path, *, wait: bool = False) -> Iterator[bool]:
     """Try to lock a directory, and yield whether that succeeded.
 
-    It fails if the directory does not exist or another process holds the lock. With ``wait``, wait for that process.
+    Locking fails if the directory does not exist, or if another process holds the lock. With ``wait``, this function
+    waits for the other process instead.
     """
     try:
         handle = os.open(directory, os.O_RDONLY)
