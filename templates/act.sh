@@ -1,12 +1,14 @@
 #!/bin/sh
-# Runs the actions of one or more steps in order, detached from the process that started this script. Each action is the
-# file `run` in the step's directory, and runs at most once. The first failure stops the sequence.
+# Runs the actions of one or more steps in order, detached from the process that started this script. The first failure
+# stops the sequence. RUN is the id of a restore or other operation, and STATE is the directory with the files of all
+# runs. ATTEMPT identifies one start or resume of the run.
+# A step's action is the file `run` in STATE/RUN/steps/STEP/ATTEMPT. It runs at most once, and leaves these files there:
 #
 #   started   boot id, pid, the pid's start time, and seconds since 1970; written before the action changes anything
 #   log       the action's output
 #   exit      the action's exit status; written with a rename, so it is either complete or absent
 state=$1 run=$2 attempt=$3
-shift 3 # STEP TIMEOUT_S LEAVES_DAEMON...
+shift 3 # Three arguments remain for each step: STEP TIMEOUT_S LEAVES_DAEMON.
 umask 077
 export LC_ALL=C
 if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi # uutils' sync flushes all disks.
@@ -14,11 +16,11 @@ cd / || exit 1
 
 start_time() { # PID: prints its start time in clock ticks since boot, which distinguishes processes that reuse a pid.
     read -r stat <"/proc/$1/stat" || return 1
-    set -- ${stat##*) }
+    set -- ${stat##*) } # the fields after `PID (NAME)`; the 20th is the start time
     echo "${20}"
 }
 
-write_started() { # Uses a rename, so that a probe never sees half a line.
+write_started() { # Writes `started` with a rename, so that no reader sees half a line.
     echo "$boot $$ $since $(date +%s)" >"$dir/started.part" || return 1
     sync "$dir/started.part" && mv "$dir/started.part" "$dir/started" && sync "$dir"
 }
@@ -27,7 +29,7 @@ write_exit() { echo "$code" >"$dir/exit.part"; } 2>/dev/null
 
 run_action() { # STEP TIMEOUT_S LEAVES_DAEMON
     dir=$state/$run/steps/$1/$attempt
-    # The fence: only the newest attempt may change anything.
+    # Only the newest attempt may change anything. This fences off a laptop that another one has replaced.
     [ "$(cat "$state/$run/attempt")" = "$attempt" ] || exit 0
     # An action runs once per attempt, however often it is started.
     if [ -e "$dir/started" ]; then exit 0; fi
@@ -42,7 +44,7 @@ run_action() { # STEP TIMEOUT_S LEAVES_DAEMON
     code=$?
 
     if ! write_exit; then
-        rm -f "$state/$run/reserve" # A full disk must not hide the result.
+        rm -f "$state/$run/reserve" # Free the space that was reserved for this: a full disk must not hide the result.
         # If another process has taken that space, write no `exit` rather than an empty one: the action counts as dead.
         write_exit || exit 1
     fi
@@ -53,6 +55,7 @@ run_action() { # STEP TIMEOUT_S LEAVES_DAEMON
 }
 
 boot=$(cat /proc/sys/kernel/random/boot_id) since=$(start_time $$)
+# The host's lock lets only one sequence of actions run at a time.
 exec 9>>"$state/lock"
 flock 9
 while [ "$#" -gt 0 ] && run_action "$1" "$2" "$3"; do shift 3; done

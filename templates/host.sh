@@ -1,11 +1,16 @@
 # Shell functions for one call to a host, sent after forget.sh and is_trusted.sh from host/lib. They are not stored on
 # the host. The caller appends one line with the function's name and its quoted arguments.
+# STATE is the directory with the files of all runs. RUN is the id of a restore or other operation, and ATTEMPT
+# identifies one start or resume of it. An attempt is fenced, and may change nothing, once a newer one exists. An action
+# is the script of one step. A run's claim is the file that reserves the host for that run.
 umask 077
 export LC_ALL=C
 if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi # uutils' sync flushes all disks.
 echo() { printf '%s\n' "$*"; } # dash's builtin turns \n in a value into a newline.
 
-write_file() { # FILE TEXT [sync]: writes FILE with a rename. On a full disk, deletes the run's reserve and tries again.
+# write_file FILE TEXT [sync]: writes FILE with a rename. On a full disk, frees the run's reserved space and tries
+# again.
+write_file() {
     if ! printf '%s\n' "$2" 2>/dev/null >"$1.part.$$"; then
         rm -f "$state/$run/reserve" || return
         printf '%s\n' "$2" | cat >"$1.part.$$" || return # Unlike dash, cat reports that the disk is full.
@@ -16,15 +21,16 @@ write_file() { # FILE TEXT [sync]: writes FILE with a rename. On a full disk, de
 
 sha256() { # Hashes standard input. openssl uses the CPU's SHA instructions; many builds of coreutils do not.
     if command -v openssl >/dev/null; then sum=$(openssl dgst -sha256 -r); else sum=$(sha256sum); fi
-    echo "${sum%% *}"
+    echo "${sum%% *}" # the sum without the file name
 }
 
-attempt_number() { echo "${1%%-*}"; } # An attempt is NUMBER-NONCE.
+attempt_number() { echo "${1%%-*}"; } # Prints the NUMBER of an attempt, which is NUMBER-NONCE.
 
-has_claim() { grep -qs "\"run\":\"$2\"" "$1/claim"; } # STATE RUN
+has_claim() { grep -qs "\"run\":\"$2\"" "$1/claim"; } # STATE RUN: succeeds if that run has the claim.
 
 # settle STATE RUN ATTEMPT WAIT_S
-# Waits until no action is running, makes ATTEMPT the newest, and prints `act STEP ATTEMPT STATE EXIT` for each action.
+# Begins an attempt on this host. Waits until no action is running, makes ATTEMPT the newest, and prints `act STEP
+# ATTEMPT STATUS EXIT` for each action.
 # The last line is `settled`, `fenced ATTEMPT` or `busy STEP/ATTEMPT`.
 settle() {
     state=$1 run=$2 attempt=$3 wait_s=$4
@@ -42,6 +48,7 @@ settle() {
             echo "fenced $newest"
             return 0
         fi
+        # Reserve some space, which can be freed to record a result on a full disk.
         [ -e "$state/$run/reserve" ] || head -c 65536 /dev/zero >"$state/$run/reserve" 2>/dev/null
         write_file "$state/$run/attempt" "$attempt" sync || return 1
         sync "$state/$run" "$state" || return 1
@@ -54,11 +61,12 @@ settle() {
 
 running_step() { # STATE: prints the step whose action holds the lock, for the operator.
     for started in "$1"/*/steps/*/*/started; do
+        # Skip actions that have a file `exit` next to `started`.
         if [ ! -e "$started" ] || [ -e "${started%started}exit" ]; then continue; fi
         read -r boot pid since _ <"$started"
         process_is_alive "$boot" "$pid" "$since" || continue
-        dir=${started%/started} step=${started%/*/started}
-        echo "${step##*/}/${dir##*/}"
+        dir=${started%/started} step=${started%/*/started} # .../steps/STEP/ATTEMPT and .../steps/STEP
+        echo "${step##*/}/${dir##*/}" # STEP/ATTEMPT
         return
     done
     echo unknown
@@ -67,13 +75,13 @@ running_step() { # STATE: prints the step whose action holds the lock, for the o
 list_actions() { # STATE RUN: prints the state of every attempt at every step.
     for dir in "$1/$2"/steps/*/*/; do
         [ -d "$dir" ] || continue
-        dir=${dir%/}
-        step=${dir%/*}
-        echo "act ${step##*/} ${dir##*/} $(action_state "$dir")"
+        dir=${dir%/} # .../steps/STEP/ATTEMPT
+        step=${dir%/*} # .../steps/STEP
+        echo "act ${step##*/} ${dir##*/} $(action_state "$dir")" # act STEP ATTEMPT STATUS EXIT
     done
 }
 
-action_state() { # DIRECTORY: prints the state of one attempt at one step, from the markers there.
+action_state() { # DIRECTORY: prints the state of one attempt at one step, from its files `started` and `exit`.
     if [ -s "$1/exit" ]; then # An empty file is not a result.
         echo "ended $(cat "$1/exit")"
     elif [ ! -e "$1/started" ]; then
@@ -94,7 +102,7 @@ action_state() { # DIRECTORY: prints the state of one attempt at one step, from 
 # Starts the steps' actions, detached and in order, and waits for them. For each action up to the first that does not
 # succeed, prints `ended CODE`, `died -`, `fenced ATTEMPT` or, after WAIT_S, `running -`, followed by the end of its log
 # indented by one space. Prints `refused` if the actions cannot be started. Repeating the call is harmless.
-# Sets `all_done` if all actions have succeeded, so that the caller can append a probe.
+# WRAPPER is the text of act.sh. Sets `all_done` if all actions have succeeded, so that the caller can append a check.
 act() {
     all_done='' polls_left=$(($1 * 10)) state=$2 run=$3 attempt=$4 wrapper=$5
     shift 5
@@ -171,8 +179,9 @@ wait_for_action() { # Sets `outcome` for the action in `dir`. Polls ten times a 
     done
 }
 
-# An upload calls `part`, `receive` and `finish`, or only `store`. Each try has its own part file, PATH.part.ATTEMPT.TRY.
-# It takes over the part of an older try with a rename, so that a late receiver of that try has no file to append to.
+# An upload calls `part`, `receive` and `finish`, or only `store`. One attempt may try an upload several times, and each
+# try writes its own part file, PATH.part.ATTEMPT.TRY. A try takes over the part of an older try with a rename. If the
+# older try's receiver starts after that, it finds no file to append to.
 
 lock_if_newest() { # STATE RUN ATTEMPT: takes the lock, or prints `busy` or `fenced ATTEMPT` and fails.
     exec 9>>"$1/lock" || { echo busy; return 1; }
@@ -182,7 +191,8 @@ lock_if_newest() { # STATE RUN ATTEMPT: takes the lock, or prints `busy` or `fen
 }
 
 # part STATE RUN ATTEMPT PATH SHA256 PART
-# Prints `whole` if PATH is already the right file. Otherwise prints `have BYTES SHA256` for the part.
+# Prints `whole` if PATH is already the right file. Otherwise takes over any older part as PART, and prints `have BYTES
+# SHA256` for it.
 part() {
     path=$4 part=$6
     lock_if_newest "$1" "$2" "$3" || return 0
@@ -201,7 +211,7 @@ part() {
 # receive PATH PART OFFSET: truncates the part to OFFSET bytes, then appends standard input.
 receive() {
     [ -e "$2" ] || return 1
-    # For `cat`, see write_file.
+    # Record this process, so that a later try can kill it. Unlike dash, `cat` reports that the disk is full.
     echo "$(cat /proc/sys/kernel/random/boot_id) $$ $(start_time $$)" | cat >"$1.receiver" || return
     truncate -s "$3" "$2" || return
     exec cat >>"$2"
@@ -222,14 +232,14 @@ finish() {
 # store STATE RUN ATTEMPT PATH SHA256 PART TEXT: uploads a short text in a single call. Prints what `finish` prints.
 store() {
     lock_if_newest "$1" "$2" "$3" || return 0
-    if ! printf %s "$7" | cat >"$6"; then # For `cat`, see write_file.
+    if ! printf %s "$7" | cat >"$6"; then # Unlike dash, `cat` reports that the disk is full.
         rm -f "$6"
         return 1
     fi
     publish_part "$4" "$5" "$6"
 }
 
-publish_part() { # PATH SHA256 PART
+publish_part() { # PATH SHA256 PART: renames PART to PATH and prints `whole`, or deletes it and prints `wrong SHA256`.
     path=$1
     rm -f "$path.receiver"
     sync "$3" || return 1
@@ -245,7 +255,8 @@ publish_part() { # PATH SHA256 PART
 }
 
 # heartbeat STATE RUN ATTEMPT: touches the file `alive` for every line on standard input, while ATTEMPT is the newest.
-# If another run has claimed the host, the file belongs to that run.
+# The file's age shows other laptops whether this one is still working. If another run has claimed the host, the file
+# belongs to that run and is not touched.
 heartbeat() {
     while read -r _; do
         if [ "$(cat "$1/$2/attempt")" != "$3" ]; then

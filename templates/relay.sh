@@ -1,13 +1,24 @@
-# Streams a compressed file from host to host. The laptop calls `relay_key`, `take`, `give`, `adopt` and `forget_key`, and
-# first sets the variables that the function's comment lists. Sent after host.sh.
-# A host appends the received bytes to a file. From there it decompresses its own copy and forwards to the next host
-# independently, so a slow next host delays no other.
+# Streams a compressed file from host to host. The laptop sends this file after host.sh, and calls `relay_key`, `take`,
+# `give`, `adopt` and `forget_key`. Before a call, it sets the variables that the function's comment lists.
+# A host appends the received bytes to a file. Two independent processes read that file: one decompresses the host's own
+# copy, and one forwards the bytes to the next host. So a slow next host does not delay this one.
 #
-#   RUN/relay.TRY/       mode 0700; deleted by the shell that uses it, or by the next settle
-#     packed, end        the received bytes; a marker that no more will come
-#     sum, complaint     the sha256 of the decompressed file; the errors of receiving and decompressing
-#     key, known_hosts   a key for this transfer only, to log in to the next host; that host's pinned key
-#     reader, hop        the identities of the receiving and the sending process
+# Variables:
+#   state, run, attempt    this tool's directory, the run's id, and the current start or resume of that run
+#   path, part             the complete file, and the partial file that becomes it
+#   size, offset           the file's size, and how many bytes the receiver already has
+#   packing                the compression: zstd, gzip or none
+#   folder                 RUN/relay.TRY, where TRY identifies one try at the transfer
+#   user, keys, line       the user that the sender logs in as, that user's authorized_keys file, and the sender's key
+#   address, port, login   how to reach the next host; `pinned` is its line for known_hosts
+# Files:
+#   RUN/relay.TRY/       mode 0700; deleted by the shell that uses it, or else when the next attempt begins
+#     packed             the received bytes, still compressed
+#     end                exists once no more bytes will come
+#     sum                the sha256 of the decompressed file
+#     complaint          the error output of receiving and decompressing
+#     key, known_hosts   a key for this transfer only, to log in to the next host, and that host's expected host key
+#     reader, hop        the boot id, pid and start time of the receiving and of the sending process
 #   RUN/relay.keys       lines LOGIN FILE: the authorized_keys files to which this run has added a line
 #   /run/orchestrator-RUN.TRY/pipe   the only file that the key's forced command writes to. Each try has its own
 #                        directory, so that an older try that exits late cannot delete the pipe.
@@ -92,7 +103,7 @@ adopt() {
 forget_key() { [ -e "$folder/packed" ] || rm -rf "$folder"; }
 
 start_transfer() {
-    pipe=/run/orchestrator-$run.${folder##*.}/pipe
+    pipe=/run/orchestrator-$run.${folder##*.}/pipe # /run/orchestrator-RUN.TRY/pipe
     trap end_transfer EXIT
     trap 'exit 1' HUP INT TERM PIPE
     renice -n 10 -p "$$" >/dev/null 2>&1 # A live etcd may be serving.
@@ -123,10 +134,10 @@ report_progress() {
     kill "$$"
 }
 
-revoke_key_under_lock() { # FLOCK_OPTION... If this fails, the next settle revokes the key.
+revoke_key_under_lock() { # FLOCK_OPTION...: if this fails, `settle` in host.sh revokes the key later.
     (
         flock "$@" 9 || return 1
-        revoke_key "$run.${folder##*.}" "$user" "$keys" || return 1
+        revoke_key "$run.${folder##*.}" "$user" "$keys" || return 1 # RUN.TRY
         grep -q " orchestrator-$run" "$keys" 2>/dev/null || rm -f "$state/$run/relay.keys"
     ) 9>>"$state/lock"
 }
@@ -205,6 +216,7 @@ forward() { # FUNCTION: sends the function's output to the next host's pipe, and
     ssh -F /dev/null $cipher_option -G taker >/dev/null 2>&1 || cipher_option=-oCompression=no
     # The result is ssh's stderr, a space and its exit status. Keep only the end, because the receiver may print endlessly.
     result=$({ "$1" | ssh_to_next_host 2>&1 >/dev/null; printf ' %s' "$?"; } | tail -c 4096)
+    # the exit status, then the last line of stderr
     printf 'gave %s %s\n' "${result##* }" "$(printf %s "${result% *}" | tail -n 1)"
 }
 
@@ -217,7 +229,7 @@ authorize_key() (
     printf '%s %s\n' "$user" "$keys" >>"$state/$run/relay.keys" || return 1
     sync "$state/$run/relay.keys" || return 1
     expiry=$(date -d "@$(($(date +%s) + 600))" +%Y%m%d%H%M%S)
-    export run keys mark="orchestrator-$run.${folder##*.}"
+    export run keys mark="orchestrator-$run.${folder##*.}" # orchestrator-RUN.TRY
     export entry="restrict,expiry-time=\"$expiry\",command=\"exec cat >$pipe\" $line"
     run_as_user "$user" "$add_key_script"
 )

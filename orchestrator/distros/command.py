@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from itertools import groupby, pairwise, takewhile
 
 SHELLS = frozenset(("sh", "ash", "bash", "dash"))
+"""The names of the shells whose `-c` scripts are analyzed."""
 _WRAPPERS = frozenset(("busybox", "env", "exec", "go-runner", "hyperkube", "nice", "tini", "dumb-init"))
+"""Executables that only start the command that follows them."""
 _COMMAND_STARTS = frozenset((";", "&", "&&", "|", "||", "(", "{", "then", "do", "else", "exec"))
 """After one of these words, a shell expects a command name."""
 _BRANCHES = frozenset(("if", "case", "||"))
@@ -36,7 +38,7 @@ class ExpansionBudget:
         self._characters_left = 1 << 16
 
     def replace(self, reference: str, value: str) -> str:
-        """Return ``value``, or the unexpanded ``reference`` once the limit has been reached."""
+        """Return the ``value`` of a variable ``reference``, or the reference itself once the limit is used up."""
         self._characters_left -= len(value)
         return value if self._characters_left >= 0 else reference
 
@@ -80,10 +82,11 @@ def inline_script_words(words: Sequence[str]) -> tuple[str, ...]:
 def literal_assignments(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the variables that a script sets to literal text.
 
-    Yield nothing if the script has branches, because it is unknown which of them will run.
+    Yield nothing if the script has branches, because it is unknown which branch will run.
     """
     lines = [tuple(words) for is_end, words in groupby(script, ";".__eq__) if not is_end]
-    # A failing `&&` may skip an assignment. On the last line that is harmless, because it skips etcd too.
+    # If the command before `&&` fails, an assignment after it is skipped. On the last line that is harmless, because
+    # etcd is then skipped too.
     may_skip = any("&&" in word for line in lines[:-1] for word in line)
     if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
@@ -102,6 +105,7 @@ def script_variables(script: Sequence[str], environment: Mapping[str, str]) -> d
 
 
 def _assignments(command: Sequence[str]) -> Iterable[str]:
+    """Return the `NAME=VALUE` words with which a simple command sets variables."""
     if command[0] in ("declare", "export", "local", "readonly"):
         return (word for word in command if "=" in word)
     return takewhile(lambda word: "=" in word, command)
@@ -148,7 +152,13 @@ def container_path_on_host(container_path: str, volumes: Mapping[str, str]) -> s
 
 @dataclass(frozen=True, slots=True)
 class DockerRun:
-    """A parsed `docker run` command. ``volumes`` maps mount paths to paths on the host."""
+    """A parsed `docker run` command.
+
+    Attributes:
+        argv: The command line that runs in the container.
+        volumes: The path on the host for each mount path.
+        options: The name and value of each option of `docker run` itself, such as `("--net", "host")`.
+    """
 
     image: str
     argv: tuple[str, ...]

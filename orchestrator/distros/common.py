@@ -1,4 +1,7 @@
-"""Queries, commands and findings that all distributions share."""
+"""Queries, commands and findings that all distributions share.
+
+A query is a read-only script that gathers facts on a host. A blocker is a finding that prevents a restore.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +24,16 @@ from orchestrator.core.text import to_int
 
 
 def volume_query(host: Host, facts: HostFacts) -> Script | None:
-    """Return the query for a master's data volume and for what its control plane needs in order to start.
+    """Return the query that examines a master's data volume and checks what its control plane needs to start.
 
-    For a host that runs only an API server, the query covers only the latter. For other hosts, return None if etcd's
+    For a host that runs only an API server, the query skips the data volume. For other hosts, return None if etcd's
     configuration is unknown.
     """
     etcd = facts.member.config
     lines = [format_requirements(facts.pods)] if facts.pods else []
     lines += [f"login {path}" for path in kubeconfig_candidates(host, facts) if facts.api.is_installed]
     lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
-    # Do not query a runtime that is down. An image that is missing from another runtime proves nothing.
+    # If kubelet's runtime is down, treat it as hung, so that its images are reported as unknown and not as missing.
     runtime = runtime_unit(host, facts)
     is_down = facts.machine.runtimes.get(service_name(runtime), "active") not in ("active", "not-found")
     unresponsive = (*facts.machine.hung_runtimes, *((runtime,) if is_down else ()))
@@ -60,7 +63,7 @@ def volume_query(host: Host, facts: HostFacts) -> Script | None:
 
 
 def gateway_snapshot_script(facts: HostFacts) -> Script:
-    """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
+    """Return the script that saves a snapshot of the current data, before a restore, through etcd's HTTP gateway."""
     assert facts.member.config is not None
     values = {"member": facts.member.config.member_path, **client_values(facts.member.config)}
     return Script(file="safeguard/take.sh", values=values, timeout_s=timeouts.BACKUP_S)
@@ -77,7 +80,11 @@ def controller_pods(facts: HostFacts) -> Controllers:
 
 
 def move_manifests_script(file: str, host: Host, run: str, *files: str) -> Script:
-    """Return the script ``file``, which moves manifests between kubelet's directory and the run's own directory."""
+    """Return a call of the script ``file``, which moves the manifests ``files`` out of kubelet's directory or back.
+
+    ``run`` is the id of the restore. While the manifests are moved away, they are in the directory `MANIFESTS.kr-RUN`,
+    next to kubelet's.
+    """
     directory = host.paths.manifests
     values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": files}
     return Script(file=file, values=values, timeout_s=timeouts.SMALL_WRITE_S)
@@ -118,5 +125,5 @@ def missing_unit_findings(host: Host, facts: HostFacts, *needed: str) -> tuple[F
 
 
 def with_port(server: ApiServerFacts, text: str) -> ApiServerFacts:
-    """Set the API server's port from a text such as `--secure-port=6443`; without a port, keep the default."""
+    """Return ``server`` with the port from a text such as `--secure-port=6443`, or unchanged if the text has none."""
     return replace(server, port=to_int(text.rpartition("=")[2], server.port))

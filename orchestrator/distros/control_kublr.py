@@ -1,7 +1,7 @@
-"""Kublr's control plane: static pods of a kubelet that Kublr's agent supervises.
+"""Kublr's control plane: static pods of a kubelet that is supervised by Kublr's agent, a service on each host.
 
-Stopping Docker stops its containers. Stopping containerd does not, so the run leaves containerd up and stops the
-processes itself. With kubelet down, nothing restarts them.
+Stopping Docker stops its containers. Stopping containerd does not, so a restore leaves containerd up and stops the
+containers' processes itself. With kubelet down, nothing restarts those processes.
 
 Source: the vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot".
 """
@@ -32,11 +32,11 @@ class KublrControlPlane:
     controller_ports: tuple[int, ...] = ()
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the manifest directory as the value for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the API server to ``host_facts``, with findings for services that the run could not stop."""
+        """Add the API server to ``host_facts``, with findings for services that a restore cannot stop."""
         # Every master has an API server, even if it is not recognized in the vendor's pod.
         api = replace(read_api(host_facts.pods), is_installed=True)
         return replace(
@@ -46,7 +46,7 @@ class KublrControlPlane:
         )
 
     def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return Kublr's agent and then kubelet. In this order, nothing restarts a service that was stopped."""
+        """Return the units of Kublr's agent and then kubelet. The agent stops first, or it would restart kubelet."""
         return ((common.service_name(host.units.kublr),), (common.service_name(host.units.kubelet),))
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
@@ -57,7 +57,7 @@ class KublrControlPlane:
         return ((host.units.runtime_socket, common.service_name(host.units.runtime)),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return kubelet's unit."""
+        """Return the unit that starts and stops the static pods, which is kubelet's."""
         return common.service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -81,7 +81,7 @@ class KublrControlPlane:
 
 
 def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report what would keep the run from stopping Kublr's services and the control plane's containers."""
+    """Report what would keep a restore from stopping Kublr's services and the control plane's containers."""
     runtime = runtime_unit(host, facts)
     if facts.kubelet.running_on and not facts.kubelet.runtime:
         what = f"pods run on {' and on '.join(facts.kubelet.running_on)}, and kubelet's settings name neither"
@@ -94,6 +94,7 @@ def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def _check_docker(host: Host, facts: HostFacts, runtime: str) -> Iterator[Finding]:
+    """Report a missing or masked Docker, and the live-restore setting, with which containers outlive Docker."""
     state = facts.machine.units.get(f"{runtime}.service", "not-found")
     if state == "masked":
         yield from common.missing_unit_findings(host, facts, f"{runtime}.service")

@@ -1,6 +1,6 @@
 """The control plane as static pods of an ordinary kubelet.
 
-The run stops the pods by moving their manifests away, so the container runtime can stay up.
+A restore stops the pods by moving their manifests away, so the container runtime can stay up.
 
 Source: Kubernetes documentation, "Creating Highly Available Clusters with kubeadm" and "Ports and Protocols".
 """
@@ -25,10 +25,10 @@ class StaticPodControlPlane:
     """The ``ControlPlaneSetup`` for static pods, as kubeadm installs them."""
 
     allows_separate_api_hosts = True
-    controller_ports: tuple[int, ...] = (10257, 10259)
+    controller_ports: tuple[int, ...] = (10257, 10259)  # controller-manager, scheduler
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the manifest directory as the value for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -52,7 +52,7 @@ class StaticPodControlPlane:
         return ((common.service_name(host.units.kubelet),),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return kubelet's unit."""
+        """Return the unit that starts and stops the static pods, which is kubelet's."""
         return common.service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -85,7 +85,7 @@ class StaticPodControlPlane:
 
 
 def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report components that have no manifest, which somebody may have moved away."""
+    """Report components that have no manifest. Somebody may have moved the file away."""
     present = {pod.part for pod in facts.pods}
     if host.role is Role.API and ControlPlaneComponent.API_SERVER not in present:
         yield common.config_fault(host, f"no file in {host.paths.manifests} runs {ControlPlaneComponent.API_SERVER}")

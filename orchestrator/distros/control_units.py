@@ -1,6 +1,6 @@
 """The control plane as systemd units.
 
-Once a unit has stopped, its process has exited, so no ports need to be checked.
+Once a unit has stopped, its process has exited, so a restore need not wait for the controllers' ports to close.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class SystemdControlPlane:
     controller_ports: tuple[int, ...] = ()
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the API server's unit as the value for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: the API server's unit."""
         return {"api_unit": common.service_name(host.units.api_server)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -37,11 +37,11 @@ class SystemdControlPlane:
         server = common.with_port(build_api_server_facts(api_flags), dict(api_flags).get("secure-port", ""))
         missing = common.missing_unit_findings(host, host_facts, unit) if host.role is Role.API else ()
         api = replace(server, is_installed=common.has_usable_unit(host_facts, unit))
-        named = (*host_facts.referenced_files, *service.files, *host_files.input_files_in_flags(api_flags))
+        referenced_files = (*host_facts.referenced_files, *service.files, *host_files.input_files_in_flags(api_flags))
         return replace(
             host_facts,
             api=api,
-            referenced_files=named,
+            referenced_files=referenced_files,
             faults=(*host_facts.faults, *missing, *_check_api_server_unit(host, unit, argv)),
         )
 
@@ -56,7 +56,7 @@ class SystemdControlPlane:
         return ((common.service_name(host.units.kubelet),),) if host.role is Role.WORKER else ()
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return an empty string, because systemd stops every component."""
+        """Return the unit that stops the static pods: an empty string, because no component is a static pod."""
         return ""
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -89,7 +89,7 @@ class SystemdControlPlane:
 
 
 def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]:
-    """Block if the unit starts something else, such as kubelet: the real API server would then keep running."""
+    """Block if the API server's unit starts something else. A restore would leave the real API server running."""
     if argv and not any("apiserver" in posixpath.basename(word.partition("=")[0]) for word in argv):
         yield block(
             "api-server",

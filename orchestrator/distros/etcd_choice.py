@@ -1,4 +1,4 @@
-"""Decide which of a host's static pods runs the cluster's etcd. A second etcd often holds the events."""
+"""Decide which of a host's static pods runs the cluster's etcd. A second etcd often stores Kubernetes Events."""
 
 from __future__ import annotations
 
@@ -12,7 +12,11 @@ from orchestrator.core.model.finding import Finding, block, warn
 
 
 def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod], list[Finding]]:
-    """Return the pods, with any second etcd marked as outside the control plane, and the findings about the choice."""
+    """Return the pods, and the findings about which of them is the cluster's etcd.
+
+    In the result, the ``part`` of any second etcd is None, so a restore does not treat that pod as part of the control
+    plane.
+    """
     etcds = [pod for pod in pods if pod.part is ControlPlaneComponent.ETCD]
     others = _other_etcds(
         host, etcds, [flag for pod in pods if pod.part is ControlPlaneComponent.API_SERVER for flag in pod.flags]
@@ -36,7 +40,7 @@ def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tup
     unused = [pod for pod in etcds if pod.client_ports and pod not in chosen]
     others = unused if chosen else [pod for pod in unused if pod.client_ports & overrides]
     declared = [pod for pod in etcds if pod.data == host.paths.data and pod not in others]
-    if declared:  # a pod on the same ports is a competing copy, not a second etcd
+    if declared:  # the inventory names this pod's data; another pod on its ports is a duplicate, not a second etcd
         others += [pod for pod in etcds if pod not in others and not pod.client_ports & declared[0].client_ports]
     return [pod for pod in others if pod not in declared]
 

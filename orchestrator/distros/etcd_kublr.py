@@ -1,4 +1,7 @@
-"""Kublr's etcd: a static pod that contains the vendor's agent, which can restore a snapshot when the pod starts.
+"""Kublr's etcd, which runs as a static pod.
+
+The agent is the vendor's `kublr` binary. It runs on the host and in etcd's pod, where it can restore a snapshot when
+the pod starts.
 
 Source: the vendor's page "Backup and restore of etcd database".
 """
@@ -22,15 +25,16 @@ from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.manifest import read_member
 
 FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 class KublrEtcd:
     """The ``EtcdSetup`` for Kublr, whose agent takes snapshots, restores them and replaces members."""
 
-    aided = True
+    aided = True  # the agent can do the restore
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the paths of the manifests and of the agent as the values for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifests' and agent's paths."""
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -72,7 +76,7 @@ class KublrEtcd:
         return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.QUERY_S)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that takes a safety snapshot with the agent."""
+        """Return the script that makes the agent save a snapshot of the current data, before a restore."""
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
@@ -107,7 +111,7 @@ def _unsafe_agent_finding(host: Host, unsafe_paths: tuple[str, ...]) -> Finding:
 
 
 def _etcd_storage_path(stream: str) -> str:
-    """Read etcd_storage.path from `kublr validate`, a YAML stream; the last document that has it wins."""
+    """Read etcd_storage.path from the YAML that `kublr validate` prints. The last document with that key wins."""
     path = ""
     try:
         for document in read_documents(stream):

@@ -23,7 +23,7 @@ class StaticPodEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a static pod, as kubeadm installs it."""
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the manifest directory as the value for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -32,7 +32,7 @@ class StaticPodEtcd(WithoutAgent):
         config = host_facts.member.config
         if config is None:
             return host_facts
-        # kubeadm lists only the members that existed when this one joined.
+        # kubeadm's --initial-cluster lists only the members that existed when this one joined.
         return replace(host_facts, member=replace(host_facts.member, config=replace(config, lists_all=False)))
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:

@@ -26,7 +26,7 @@ class PodOrUnitEtcd(WithoutAgent):
     pod, unit = StaticPodEtcd(), SystemdEtcd()
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the values with which the host query looks for both the pod and the unit."""
+        """Return the inputs with which `observe/host.sh` looks for both the pod and the unit on the host."""
         return {**self.pod.query_values(host), **self.unit.query_values(host)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -44,7 +44,7 @@ class PodOrUnitEtcd(WithoutAgent):
         return self.unit.add_facts(host, host_facts, facts)
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return etcd's unit. A run skips units that do not exist on the host."""
+        """Return etcd's unit. A restore skips units that do not exist on the host."""
         return self.unit.etcd_units(host)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -58,8 +58,8 @@ class PodOrUnitEtcd(WithoutAgent):
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd's unit and kubelet, whichever of them exist.
 
-        Starting kubelet early is safe while the API server's manifest is moved away, and kubelet is then ready by the
-        time the API server is due.
+        Starting kubelet this early is safe, because the API server's manifest is still moved away. It also saves time:
+        kubelet is already up when the API server has to start.
         """
         units = (common.service_name(host.units.etcd), common.service_name(host.units.kubelet))
         return common.start_units_command(*(unit for unit in units if common.has_usable_unit(facts, unit)))

@@ -1,6 +1,7 @@
 """etcd as a systemd unit.
 
-With Type=notify, the unit does not finish starting until there is a quorum, so no step waits for it.
+With Type=notify, the unit does not finish starting until there is a quorum, so a restore starts the unit without
+waiting for it.
 
 Source: etcd's documentation, "Configuration options" and "Clustering guide"; the unit etcd.service of Debian's package
 etcd-server and of etcd's own contrib/systemd.
@@ -49,13 +50,14 @@ _DEFAULTS = {
 """etcd's defaults (etcd 3.4 to 3.6, embed/config.go). Debian's and Red Hat's packages use them for a single member."""
 
 FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 class SystemdEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a systemd unit that runs etcd directly or through `docker run`."""
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return etcd's unit as the value for the host query."""
+        """Return the input of `observe/host.sh`, which gathers the host's facts: etcd's unit."""
         return {"etcd_unit": common.service_name(host.units.etcd)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -78,7 +80,7 @@ class SystemdEtcd(WithoutAgent):
             etcd = _member_config(host, service, facts, unit)
         except SettingsError as error:
             return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, str(error), _REMEDY)))
-        # The hash covers the API server too: a plan is valid only while both stay unchanged.
+        # The hash covers the API server too: a plan is valid only while neither configuration changes.
         parts = sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part)
         texts = [facts.get(name, "") for name in ("config", "script")]
         hashed = [asdict(service), asdict(read_service("api", facts)), *texts, parts]
@@ -140,9 +142,11 @@ def _member_config(host: Host, service: Service, facts: Mapping[str, str], unit:
 
 
 def _container(service: Service, facts: Mapping[str, str], unit: str) -> DockerRun | None:
-    """Return the container in which the unit runs etcd, as in kubespray's deployment type `docker`, or None.
+    """Return the container in which the unit runs etcd, or None if the unit starts etcd directly.
 
-    Raises SettingsError if the unit runs any other script, or a container whose settings cannot be used.
+    kubespray's deployment type `docker` uses such a container.
+
+    Raises SettingsError if the unit runs a script without `docker run`, or if the container's settings are unusable.
     """
     script = facts.get("script", "")
     if not script and posixpath.basename("".join(service.argv[:1])) != "docker":

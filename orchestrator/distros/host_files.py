@@ -1,6 +1,6 @@
 """The files that are needed to rebuild a master on a new machine: its configuration, certificates and keys.
 
-etcd's data is not included, and neither are binaries, which come from packages.
+etcd's data is not included. Binaries are not included either, because they come from packages.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ INPUT_FILE_FLAG_SUFFIXES = (
 KUBERNETES_DIR = "/etc/kubernetes"
 KUBELET_DIR = "/var/lib/kubelet"
 _KUBELET_CONFIG_FILES = ("config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki")
-"""kubelet's configuration in its directory, which otherwise holds the pods' volumes (Kubernetes documentation,
-"Configuring each kubelet in your cluster using kubeadm")."""
+"""The configuration files in kubelet's directory. The rest of that directory holds the pods' volumes.
+
+Source: Kubernetes documentation, "Configuring each kubelet in your cluster using kubeadm".
+"""
 _CLUSTER_DIRECTORY = re.compile("etcd|kube")
 
 
@@ -61,10 +63,10 @@ def input_files_in_flags(flag_pairs: FlagPairs) -> tuple[str, ...]:
 
 
 def consolidate_paths(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
-    """Add the cluster's own parent directories to the paths, then drop every path that lies inside another.
+    """Add the paths' parent directories that belong to the cluster, then drop every path that lies inside another.
 
-    A parent directory is added if its path mentions etcd or kube and it holds no data. The CA's key is usually in such
-    a directory, and no flag refers to it.
+    A parent directory is added if its path mentions etcd or kube and it holds no data of etcd or kubelet. This includes
+    the CA's key, which is usually in such a directory although no flag refers to it.
     """
     normalized = sorted(
         {

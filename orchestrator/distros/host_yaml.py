@@ -1,4 +1,4 @@
-"""Parse YAML from hosts in bounded time and memory, whatever the text contains."""
+"""Parse YAML that was read from a host, in bounded time and memory, whatever the text contains."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the C loader is 
 _MAX_SIZE, _VALUE_SIZE = 2 << 20, 20
 """A document's size is its number of characters plus a fixed amount for each value, with all aliases expanded."""
 _MAX_REPEATED = 1 << 16
+"""The limit for the size that aliases add, in all documents of a text together."""
 _MAX_DEPTH = 100
 
 
@@ -20,7 +21,7 @@ def read_documents(text: str) -> Iterator[Any]:
         documents = yaml.load_all(text, _LOADER)
         for _ in _check_document_sizes(text):
             yield next(documents)
-    # PyYAML's constructors raise the last three for a tag that does not fit its value: `!!bool x`
+    # PyYAML's constructors raise the last three errors if a tag does not fit its value, as in `!!bool x`.
     except (yaml.YAMLError, ValueError, RecursionError, LookupError, AttributeError, TypeError) as error:
         raise ValueError(" ".join(str(error).split())[:200]) from error
 

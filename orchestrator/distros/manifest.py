@@ -30,7 +30,8 @@ def read_member(
 ) -> HostFacts:
     """Return ``host_facts`` with the member from etcd's manifest, or with a fault if the manifest cannot be read.
 
-    ``volume`` has the same meaning as in ``parse_manifest``.
+    ``facts`` is the raw output of the host's query, by fact name. ``volume`` is the name of the pod's volume that holds
+    etcd's data; if None, the data is in the host directory that --data-dir maps to.
     """
     if any(fault.name == "etcd-ambiguous" for fault in host_facts.faults):
         return host_facts
@@ -46,7 +47,7 @@ def read_member(
     except ManifestError as error:
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
         return replace(host_facts, faults=(*host_facts.faults, config_fault(host, str(error), remedy)))
-    # A plan names the files that it moves, so it is valid only while they are unchanged.
+    # The hash covers the manifests' file names too: a plan moves these files, so renaming one invalidates the plan.
     hashed = [text, sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part), *sorted(files.items())]
     sha256 = hashlib.sha256(json.dumps(hashed).encode()).hexdigest()
     return replace(
@@ -72,7 +73,8 @@ def parse_manifest(
         path: The manifest's path, for messages.
         certificates: The certificate directory from the inventory, which overrides the manifest.
         data: The data path from the inventory, which overrides the manifest.
-        volume: The name of the data volume. If None, the data volume is the directory that --data-dir maps to.
+        volume: The name of the pod's volume that holds etcd's data. If None, the data is in the host directory that
+            --data-dir maps to.
         files: The text of etcd's configuration files, by path.
     """
     pod = parse_pod(text, path)

@@ -2,6 +2,10 @@
 
 kubespray, for example, runs etcd as a unit and the API servers as static pods. Code outside ``distros`` does not depend
 on which parts a distribution has.
+
+A host's facts come from two read-only scripts. The first query, `observe/host.sh`, finds out how etcd and the control
+plane are installed. The second query examines the data volume that the first one found. A parameter ``run`` is the id
+of a restore. An agent is a vendor's own binary that manages etcd; only Kublr has one.
 """
 
 from __future__ import annotations
@@ -24,6 +28,7 @@ from orchestrator.distros.host_files import consolidate_paths
 from orchestrator.distros.static_pods import read_pods
 
 MEMBER_ROLES = (Role.MASTER, Role.LEFT_OUT)
+"""The roles of the hosts on which an etcd member is installed."""
 
 
 class EtcdSetup(Protocol):
@@ -41,11 +46,11 @@ class EtcdSetup(Protocol):
         ...
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the groups of units that run only etcd, which a run stops and keeps stopped."""
+        """Return the groups of units that run only etcd, which a restore stops and keeps stopped."""
         ...
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
-        """Return the file names of etcd's manifests that a run moves away and back."""
+        """Return the file names of etcd's manifests that a restore moves away and back."""
         ...
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
@@ -53,7 +58,7 @@ class EtcdSetup(Protocol):
         ...
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
-        """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
+        """Return the command that starts etcd, directly or through a supervising unit. It does not wait."""
         ...
 
     def specification_query(self, host: Host) -> Script | None:
@@ -61,7 +66,7 @@ class EtcdSetup(Protocol):
         ...
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that takes a safety snapshot of a running member."""
+        """Return the script that saves a snapshot of a running member's current data, before a restore."""
         ...
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
@@ -69,7 +74,7 @@ class EtcdSetup(Protocol):
         ...
 
     def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
-        """Return the title and script of the step in which the vendor's agent discards and rejoins this member."""
+        """Return the title and script of the step in which the agent wipes this member and joins it again."""
         ...
 
 
@@ -80,7 +85,7 @@ class ControlPlaneSetup(Protocol):
     """Whether API servers may run on hosts that have no etcd member."""
 
     controller_ports: tuple[int, ...]
-    """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
+    """The ports of controller-manager and scheduler, or nothing if stopping a unit stops both processes."""
 
     def query_values(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this host's API server."""
@@ -103,7 +108,7 @@ class ControlPlaneSetup(Protocol):
         ...
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
-        """Return the file names of the control plane's manifests that a run moves away and back."""
+        """Return the file names of the control plane's manifests that a restore moves away and back."""
         ...
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
@@ -127,7 +132,12 @@ class ControlPlaneSetup(Protocol):
 class ComposedDistro:
     """A ``Distro`` that delegates to an ``EtcdSetup`` and a ``ControlPlaneSetup``.
 
-    ``Distro`` documents the members in full. ``renewal`` is the command that renews the control plane's certificates.
+    Attributes:
+        new_master_instructions: Tells the operator how to turn a blank machine into a master. `{new}` stands for that
+            machine's name, and `{other}` for the name of a healthy master.
+        default_units: The unit names that differ from the general defaults, by inventory key.
+        restart_ends_pods: Whether restarting a worker's services is expected to stop its containers too.
+        renewal: The command that renews the control plane's certificates; empty if there is none.
     """
 
     etcd: EtcdSetup
@@ -149,13 +159,13 @@ class ComposedDistro:
 
     @property
     def controller_ports(self) -> tuple[int, ...]:
-        """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
+        """The ports of controller-manager and scheduler, or nothing if stopping a unit stops both processes."""
         return self.control.controller_ports
 
     def host_query(self, host: Host) -> Script:
-        """Return the first query, with the values of the parts that apply to the host's role."""
-        # Always query Docker's units. The runtime is not known at first, and a saved plan compares this output with
-        # that of a later query, so the output must not depend on the runtime.
+        """Return the first query. It looks for etcd and for the control plane only if the host's role has them."""
+        # Always query Docker's units. The runtime is unknown at the first query but known at later ones. A saved plan
+        # is checked by comparing their outputs, so the output must not depend on the runtime.
         docker = host.units.model_copy(update={"runtime": DOCKER})
         probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
         units = tuple(
@@ -229,7 +239,7 @@ class ComposedDistro:
         return self.etcd.specification_query(host)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that takes a safety snapshot of the member."""
+        """Return the script that saves a snapshot of the member's current data, before a restore."""
         return self.etcd.take_snapshot(host, facts)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:

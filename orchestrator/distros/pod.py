@@ -37,6 +37,7 @@ from orchestrator.distros.settings import (
 )
 
 ManifestError = SettingsError
+"""The error for a manifest that is invalid, or that lacks something that a restore needs."""
 
 CONTROL_PLANE_NAMESPACE = "kube-system"
 _MUST_EXIST = ("File", "Directory", "Socket", "CharDevice", "BlockDevice")  # Kubernetes, "Volumes", hostPath
@@ -50,8 +51,9 @@ _COMPONENT_BY_BINARY = {part.value: part for part in ControlPlaneComponent}
 def _commands_with_component_flags(script: Sequence[str]) -> list[tuple[str, ...]]:
     """Return the commands of a script whose flags reach the container's main process.
 
-    These are the `set` commands that change the script's arguments, and the command that starts the process. The latter
-    is the one that names a component's binary, else the one after `exec`, else the last one that has flags.
+    These are the `set` commands that change the script's arguments, and the command that starts the main process. That
+    command is the one that names a component's binary. If none does, it is the command after `exec`, or else the last
+    command that has flags.
     """
     all_commands = list(split_commands(script))
     arguments = [command for command in all_commands if command[0] == "set" and {"--", "$@"}.intersection(command)]
@@ -102,7 +104,7 @@ class Container:
 
     @property
     def settings(self) -> dict[str, str]:
-        """The etcd settings from the environment, the script's variables and the flags, in rising precedence."""
+        """The etcd settings from the environment, the script's variables and the flags, where a later source wins."""
         variables = (*self.environment.items(), *literal_assignments(inline_script_words(self.words)))
         return environment_settings(variables) | flag_settings(self.flags)
 
@@ -113,7 +115,11 @@ class Container:
         return path and self.to_host_path(posixpath.join(self.working_directory, path))
 
     def effective_settings(self, files: Mapping[str, str], path: str) -> dict[str, str]:
-        """Return etcd's settings. With a configuration file, etcd ignores all others. Raises ManifestError."""
+        """Return the settings that etcd uses: those of its configuration file if it has one, or else ``settings``.
+
+        ``files`` has the text of the possible configuration files, by path on the host. ``path`` is the manifest's
+        path, for messages. Raises ManifestError.
+        """
         if not self.config_file:
             return self.settings
         if self.config_file not in files:
@@ -124,8 +130,9 @@ class Container:
     def part(self) -> ControlPlaneComponent | None:
         """The control plane component that this container runs, or None.
 
-        The binary that it starts decides. If a script or the image's entry point hides the binary, the container's name
-        decides. As a last resort, a container with etcd's peer settings counts as etcd.
+        The component is recognized by the binary that the container starts. If a script or the image's entry point
+        hides the binary, the container's name is used. As a last resort, a container with etcd's peer settings counts
+        as etcd.
         """
         started = tuple(started_executables(self.words))
         if components := [_COMPONENT_BY_BINARY[name] for name in started if name in _COMPONENT_BY_BINARY]:

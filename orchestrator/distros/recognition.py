@@ -11,9 +11,12 @@ from orchestrator.errors import RefusedError
 
 
 def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
-    """Return the name of a master's distribution, given the master's facts as each distribution parses them.
+    """Return the name of a master's distribution, such as `kubeadm`.
 
-    Raises RefusedError if the host has no etcd member. The message says where etcd runs, if that is known.
+    ``facts_by_distro`` has the same master's facts once for each distribution, as read with that distribution's parser.
+
+    Raises RefusedError if the host has no etcd member. The message says where etcd runs, if the host's API server
+    reveals that.
     """
     kublr, kubeadm = facts_by_distro["kublr"], facts_by_distro["kubeadm"]
     if kublr.member.config and _has_unit(kublr, "kublr.service"):

@@ -37,11 +37,16 @@ USED_ETCD_SETTINGS = (
 """All settings of etcd that a restore uses."""
 
 _SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-client-cert-auth", "peer-auto-tls")
-"""Flags that never take the next word as their value (Go, package flag). In a script that word may be `;` or `>log`."""
+"""Boolean flags, which never take the next word as their value (Go, package flag).
+
+They are listed because a manifest may start etcd from a shell script. There the next word may be `;` or `>log`, which
+would otherwise be read as the flag's value.
+"""
 
 _WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 
 FlagPairs = tuple[tuple[str, str], ...]
+"""The name, without dashes, and the value of each flag on a command line."""
 
 
 class SettingsError(ValueError):
@@ -93,8 +98,16 @@ def build_etcd_config(
 ) -> EtcdConfig:
     """Build a member's configuration from etcd's settings. Raises SettingsError.
 
-    ``path`` names the source of the settings, for messages, and ``data`` is the data volume. ``certificate`` translates
-    certificate paths to paths on the host, and ``on_host`` translates all other paths.
+    Args:
+        settings: etcd's settings, by flag name.
+        path: The file or unit that the settings come from, for messages.
+        data: The directory on the host that holds etcd's data: its --data-dir, or a volume that contains it.
+        member_path: The directory `member` on the host, which etcd creates in its --data-dir.
+        certificate: Translates the path of a certificate or key to the path on the host.
+        on_host: Translates any other path to the path on the host.
+        aliases: The address for each name in the pod's `hostAliases`.
+        image: The image of etcd's container, if it runs in one.
+        owner: The `UID:GID` that etcd runs as.
     """
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
     name, (peer_url, *other_peer_urls) = require_setting(settings, "name", path), _peer_urls(settings, path)
@@ -136,7 +149,9 @@ def build_etcd_config(
 
 
 def build_api_server_facts(flag_pairs: FlagPairs, on_host: Callable[[str], str] = str) -> ApiServerFacts:
-    """Read from an API server's command line the settings that all masters must share.
+    """Read an API server's address, etcd settings and key files from its flags.
+
+    ``on_host`` translates a path in a flag to the path on the host.
 
     Source: Kubernetes, command line reference of kube-apiserver.
     """
@@ -230,9 +245,10 @@ def _is_true(text: str) -> bool:
 
 
 def _checks_peers(settings: Mapping[str, str]) -> bool:
-    """Return whether etcd checks for corruption at startup: a flag until etcd 3.6, a feature gate from then on.
+    """Return whether etcd compares its data with its peers' at startup, to detect corruption.
 
-    No version enables the check by default (etcd 3.6, server/features/etcd_gate.go), but kubeadm and kubespray do.
+    Before etcd 3.6 a flag enables the check, and from then on a feature gate does. No version enables it by default
+    (etcd 3.6, server/features/etcd_gate.go), but kubeadm and kubespray do.
     """
     gates = dict(gate.strip().partition("=")[::2] for gate in settings.get("feature-gates", "").split(","))
     gate = gates.get("InitialCorruptCheck") or gates.get("AllAlpha", "")
@@ -245,6 +261,10 @@ def _quota(text: str) -> int:
 
 
 def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], str], *, as_client: bool) -> Tls:
+    """Return the TLS files of the client port, or of the peer port if ``prefix`` is `peer-`.
+
+    With ``as_client``, return the separate certificate that etcd presents when it connects to others.
+    """
     names = ("trusted-ca", "client-cert", "client-key") if as_client else ("trusted-ca", "cert", "key")
     return Tls(*(certificate(settings.get(f"{prefix}{name}-file", "")) for name in names))
 
@@ -285,6 +305,9 @@ def _listen_address(urls: str, reference_url: str) -> str:
 
 
 def _http_url(urls: str, client_url: str) -> str:
-    """Return the first URL, with a wildcard address replaced by the member's name, which its certificate covers."""
+    """Return the first of ``urls``, with a wildcard address replaced by the host name in ``client_url``.
+
+    The member's certificate is valid for that host name.
+    """
     url, name = urls.split(",")[0], client_url.partition("//")[2].rpartition(":")[0]
     return url.replace("//0.0.0.0:", f"//{name}:").replace("//[::]:", f"//{name}:")

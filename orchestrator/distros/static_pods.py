@@ -22,10 +22,11 @@ from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory
 
 FACTS = {"lib/kubelet_facts.sh": "kubelet_pod_path", "lib/pod_facts.sh": "pod_config_* static_pod_* unread_pods"}
+"""The facts that this module reads, by the script that prints them."""
 _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
-"""The host script has the same limits. They are enforced again here, because a faulty host may exceed them."""
+"""Limits on the number and size of manifests. `lib/pod_facts.sh` applies them too, but a faulty host may not."""
 _MAX_FLAGS = 500
-"""kube-apiserver has about 200 flags."""
+"""The limit on a container's flags. kube-apiserver has about 200."""
 
 
 def manifest_texts(facts: Mapping[str, str]) -> dict[str, str]:
@@ -43,7 +44,8 @@ def etcd_config_texts(facts: Mapping[str, str]) -> dict[str, str]:
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:
     """Return the static pods of a host and the findings about them.
 
-    A manifest that an open run has moved away is included, unless kubelet's directory has one for the same component.
+    A manifest that an unfinished restore has moved out of kubelet's directory is included too, unless that directory
+    has another manifest for the same component.
     """
     unread = facts.get("unread_pods", "").splitlines()[:_MAX_FILES]
     pods, findings = [], [_unread_finding(host, path) for path in unread]
@@ -92,7 +94,10 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
 
 
 def _input_files(container: Container) -> Iterator[str]:
-    """Yield the host paths of the mounted files that the container's flags name. etcd's files have their own checks."""
+    """Yield the host paths of the mounted files that the container's flags refer to.
+
+    Yield nothing for etcd, whose files are checked separately.
+    """
     for name, value in container.flags if container.part is not ControlPlaneComponent.ETCD else ():
         if (
             value.startswith("/")
@@ -128,7 +133,7 @@ def _quoted_parent_directory(host: Host) -> str:
 
 
 def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
-    """Block if another pod uses a control plane port, because the run would keep waiting for that port to close."""
+    """Block if another pod uses a control plane port, because a restore would wait in vain for that port to close."""
     taken = {2379, 2380, 10257, 10259}.union(*(pod.ports for pod in pods if pod.part))
     for pod in pods:
         if pod.part is None and (shared := sorted(pod.ports & taken)):

@@ -1,7 +1,7 @@
 """Work out the command line and environment with which systemd starts a service.
 
 D-Bus returns the unit with all drop-ins, quotes, line continuations and specifiers resolved. systemd reads environment
-files and expands variables only when it starts the service, so this module does both in the same way. Sources:
+files and expands variables only when it starts the service, so this module imitates both steps. Sources:
 systemd.exec(5), "Environment"; systemd.service(5), "Command lines"; systemd 252, src/basic/env-file.c and env-util.c.
 """
 
@@ -19,9 +19,13 @@ PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDi
 """The properties that `templates/host/lib/unit_facts.sh` queries, in this order."""
 
 FACTS = {"lib/unit_facts.sh": "*_environment_* *_unit"}
+"""The facts that this module reads, by the script that prints them."""
 
 _MAX_CHARACTERS = 200_000
-"""The limit for one property or file; etcd's have about 2,000 characters. The regexes need 250 bytes per character."""
+"""The limit on the length of one property or file, because the regexes need 250 bytes of memory per character.
+
+The properties and files of an etcd unit have about 2,000 characters.
+"""
 _TOKEN = re.compile(r'"((?:[^"\\]|\\.)*)"|(\S+)', re.DOTALL)
 _ESCAPE = re.compile(r"\\([0-7]{3}|x[0-9a-fA-F]{2}|.)", re.DOTALL)
 _ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
@@ -77,7 +81,7 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:
-    """Read the service that `templates/host/lib/unit_facts.sh` printed under this name."""
+    """Read the service that `templates/host/lib/unit_facts.sh` printed under this name, `etcd` or `api`."""
     prefix = f"{name}_environment_"
     numbers = sorted(to_int(fact.removeprefix(prefix)) for fact in facts if fact.startswith(prefix))
     files = [facts.get(f"{name}_environment_{number}", "") for number in numbers]

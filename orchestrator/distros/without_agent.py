@@ -1,4 +1,4 @@
-"""The behaviour shared by etcd setups that have no vendor's agent."""
+"""The behaviour shared by etcd setups without an agent, which is a vendor's own binary that manages etcd."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from orchestrator.distros import common
 class WithoutAgent:
     """A base class with the agent-related methods of ``EtcdSetup``, for setups that have no agent."""
 
-    aided = False
+    aided = False  # no agent can do the restore
 
     def specification_query(self, host: Host) -> Script | None:
         """Return None, because only an agent has a cluster specification."""
         return None
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
+        """Return the script that saves a snapshot of the current data through etcd's HTTP gateway."""
         return common.gateway_snapshot_script(facts)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:

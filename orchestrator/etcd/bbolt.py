@@ -1,8 +1,9 @@
 """Reader for bbolt files: the tree of pages in which etcd stores everything.
 
-A file is a sequence of pages of equal size. Pages 0 and 1 are meta pages; the valid one with the higher transaction
-number names the root bucket, whose leaves name the top-level buckets. A bucket is a B+tree of branch and leaf pages
-or, if it is small, an inline page inside its parent's leaf. All numbers are little-endian.
+A file is a sequence of pages of equal size. Pages 0 and 1 are meta pages, and the valid one with the higher
+transaction number is current. It points to the root bucket, whose leaves list the top-level buckets. A bucket is a
+B+tree of branch and leaf pages. A small bucket is instead an inline page inside its parent's leaf. All numbers are
+little-endian.
 
 Source: bbolt v1.4.3, internal/common/{page,meta,bucket,types}.go.
 
@@ -47,7 +48,7 @@ class MetaPage:
 
 
 def read_meta(buffer: memoryview) -> MetaPage:
-    """Return the current meta: the valid one of the two with the higher transaction number.
+    """Return the current meta page: the valid one of the two with the higher transaction number.
 
     If page 0 is damaged, page 1 is searched for at every page size that bbolt knows. Raises ``NoMetaError``.
     """
@@ -58,7 +59,7 @@ def read_meta(buffer: memoryview) -> MetaPage:
 
 
 def read_metas(buffer: memoryview) -> tuple[MetaPage | None, MetaPage | None]:
-    """Return both metas, None for a damaged one."""
+    """Return both meta pages, with None in place of a damaged page."""
     first = _parse_meta(buffer, 0)
     offsets = (first.page_size,) if first else _PAGE_SIZES
     second = next((meta for offset in offsets if (meta := _parse_meta(buffer, offset))), None)
@@ -87,23 +88,30 @@ def _fnv1a(data: memoryview) -> int:
 
 
 _LEAF = struct.Struct("<IIII")  # flags, position, key size, value size
-LEAF_HEADER_BYTES = _LEAF.size  # of an element's header
+LEAF_HEADER_BYTES = _LEAF.size  # the size of the header of one element in a leaf
 _BRANCH = struct.Struct("<IIQ")  # position, key size, page id
 _BUCKET = struct.Struct("<QQ")  # root page id, sequence
 _BRANCH_PAGE, _LEAF_PAGE, _FREELIST_PAGE = 0x01, 0x02, 0x10
-_COUNT_OVERFLOW = 0xFFFF  # a freelist with more ids than its header can count starts with their number
+_COUNT_OVERFLOW = 0xFFFF  # this count in a freelist's header means that its first 8 bytes hold the real count
 _BUCKET_FLAG = 0x01
-MAX_DEPTH = 32
+MAX_DEPTH = 32  # a deeper tree counts as corrupt
 _MAX_BUCKETS = 64  # bounds the work on a hostile file; etcd 3.6 has 10
 
 Entry = tuple[memoryview, memoryview]
+"""The key and the value of an entry."""
 EntryOffsets = tuple[int, int, int]
 """The offsets of an entry in the buffer: the start of its key, the start of its value, and its end."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """The root of a bucket's tree. If ``root`` is 0, the bucket is stored in ``inline``, at ``offset`` in the file."""
+    """The root of a bucket's tree.
+
+    Attributes:
+        root: The id of the root page, or 0 if the bucket is small enough to be stored inline.
+        inline: The bytes of the inline page, if ``root`` is 0.
+        offset: The position of ``inline`` in the file.
+    """
 
     name: bytes
     root: int
@@ -112,7 +120,15 @@ class Bucket:
 
 
 class Page(NamedTuple):
-    """One page with its overflow pages, at ``offset`` in the buffer. An inline page has id 0."""
+    """One page, together with the overflow pages that continue it.
+
+    Attributes:
+        id: The page's number in the file; 0 for an inline page.
+        offset: The page's position in the file.
+        view: The page's bytes, including its header.
+        flags: The page's type: branch, leaf or freelist.
+        elements: The number of elements on the page.
+    """
 
     id: int
     offset: int
@@ -138,7 +154,7 @@ class Page(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PageReader:
-    """The pages of a file up to its high-water mark."""
+    """Reads the first ``count`` pages of a file. All pages in use are among them."""
 
     buffer: memoryview
     page_size: int
@@ -192,7 +208,7 @@ class Database:
             yield buffer[start:middle], buffer[middle:end]
 
     def entry_offsets(self, name: bytes) -> Iterator[EntryOffsets]:
-        """Yield the offsets of every entry, in key order. Raises ``CorruptError``."""
+        """Yield the offsets of every entry of a top-level bucket, in key order. Raises ``CorruptError``."""
         for page in self.leaves(name):
             offset = page.offset
             for flags, start, middle, end in leaf_offsets(page):
@@ -234,7 +250,7 @@ class Database:
 
 
 def top_level_buckets(page: Page) -> Iterator[Bucket]:
-    """Yield the buckets that a leaf of the root bucket names. Raises ``CorruptError``."""
+    """Yield the buckets that are listed in a leaf of the root bucket. Raises ``CorruptError``."""
     for flags, start, middle, end in leaf_offsets(page):
         if not flags & _BUCKET_FLAG or end - middle < _BUCKET.size:
             raise page.corruption_error("an entry of the root bucket is not a bucket")
@@ -346,6 +362,7 @@ def leaf_offsets(page: Page) -> list[tuple[int, int, int, int]]:
 
 
 def _describe_misplacement(element: int, start: int, end: int, free: int, limit: int) -> str:
+    """Describe an element that spans ``start`` to ``end``, but should start at ``free`` and end by ``limit``."""
     if end > limit:
         return f"the element at byte {element} reaches {end - limit} bytes past the page"
     if start > free:

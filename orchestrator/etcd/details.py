@@ -15,9 +15,10 @@ class SnapshotStats(BaseModel):
     """Statistics of a snapshot file.
 
     Attributes:
-        status_hash: The hash that `snapshot status` computes over all buckets. Members with the same data have
-            different hashes, so it identifies the file and not its data.
+        status_hash: The hash that `snapshot status` computes over all buckets. It differs between members with the same
+            data, so it identifies the file and not its data.
         total_size_bytes: The size that `snapshot status` prints, which excludes the sha256 trailer.
+        users: The number of etcd's own users. ``roles`` and ``leases`` count etcd's roles and leases.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
@@ -68,7 +69,7 @@ class Bump(BaseModel):
 def predict_bump(keys: keyspace.Keyspace, amount: int) -> Bump:
     """Predict a member's revision and HashKV after a restore with `--bump-revision AMOUNT --mark-compacted`.
 
-    The restore adds an entry without key or value at the new revision, and compacts up to it. That entry and the
+    The restore adds an entry without key or value at the new revision, and compacts up to it. Only that entry and the
     newest revision of each live key remain. This was checked against etcd 3.5.16 and 3.5.30. Raises ``CorruptError``.
     """
     revision, digest = keys.last_revision + amount, crc32c(keyspace.BUCKET)

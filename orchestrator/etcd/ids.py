@@ -41,7 +41,7 @@ def predict_ids(initial_cluster: Mapping[str, Iterable[str]], token: str) -> Clu
 
 
 def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
-    """Parse the flag's ``name=URL,name=URL`` into name -> peer URLs; a name may appear more than once.
+    """Parse --initial-cluster, ``NAME=URL,NAME=URL``, into the peer URLs by name. A name may appear more than once.
 
     Raises ``ValueError`` if a part has no name or no URL.
     """

@@ -1,7 +1,7 @@
 """A compact index from each live key of a snapshot to the revision that wrote it.
 
-A dict of a million keys takes about 250 MB. Here the keys are stored end to end in one buffer, and a sorted table
-of hashes finds them: about 24 bytes per key plus the key itself.
+A dict of a million keys takes about 250 MB. Here the keys are stored end to end in one buffer, and are looked up in a
+sorted table of hashes. That takes about 24 bytes per key, plus the key itself.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class KeyIndex:
         self._keys = bytearray()
         self._ends = array("Q")
         self._revisions = array("Q")
-        self._table: array[int] | None = None  # hash and ordinal packed into one number, sorted
+        self._table: array[int] | None = None  # sorted; each number packs a key's hash and its position in `_ends`
 
     def __len__(self) -> int:
         return len(self._ends)

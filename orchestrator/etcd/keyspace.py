@@ -3,6 +3,9 @@
 An entry's key is the revision: ``main`` (8 bytes, big-endian), ``_``, ``sub`` (8 bytes); an 18th byte ``t`` marks a
 tombstone. Its value is an mvccpb.KeyValue, whose field 1 is the user key.
 
+A user key is a key as etcd's clients see it, and it is live unless its newest entry is a tombstone. An entry's ordinal
+is its position in the bucket, counted from 0.
+
 Source: etcd v3.6.14 server/storage/mvcc/{revision,kvstore,hash,index,key_index}.go, api/mvccpb/kv.proto.
 """
 
@@ -32,9 +35,11 @@ BUCKET = b"key"
 NEVER_COMPACTED = -1  # the compacted revision of a store that was never compacted
 
 REVISION_BYTES = 17
+"""The length of an entry's key, unless the entry is a tombstone."""
 _TOMBSTONE_BYTES = 18
 _SIZES = (REVISION_BYTES, _TOMBSTONE_BYTES)
 _USER_KEY, KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
+"""The protobuf field number of the user key, and the tag byte that starts this field."""
 _SHORT_BYTES = 2 + 127  # tag, length and a user key of up to 127 bytes, which covers nearly all keys
 _HEAD_BYTES = _TOMBSTONE_BYTES + _SHORT_BYTES
 _TOMBSTONE, _KEPT = 1, 2
@@ -49,9 +54,11 @@ class Keyspace:
     """The position and kind of every entry in the bucket ``key``.
 
     Attributes:
+        buffer: The bytes of the database file.
+        live_keys: The number of live user keys.
         starts: The offset of each entry in the buffer. The entries of one leaf page are contiguous.
         ends: The offset of each entry's end.
-        leaves: For each leaf page, the number of entries up to its end.
+        leaves: For each leaf page, the total number of entries on that page and all pages before it.
         marks: One byte per entry, which marks tombstones and the newest revision of each live key. HashKV includes
             the newest revision even if it precedes the last compaction (etcd's ``Keep``).
     """
@@ -80,7 +87,7 @@ def main_revision(entry_key: bytes | memoryview) -> int:
 
 
 def user_key(value: memoryview) -> bytes:
-    """Return the key of an mvccpb.KeyValue, or b"" for the empty entry that a revision bump adds.
+    """Return the key of an mvccpb.KeyValue, or b"" for the empty entry that a restore with --bump-revision adds.
 
     Raises ``CorruptError``.
     """
@@ -108,7 +115,7 @@ def scan_keyspace(database: Database, up_to: int | None = None, report: ReportBy
     """Locate every entry and the newest revision of each user key, ignoring revisions after ``up_to``.
 
     The inner loop dominates the run time of commands on large files, so it decodes the common case inline. Raises
-    ``CorruptError``, also if the revisions are invalid or not in ascending order.
+    ``CorruptError`` if a page is damaged, or if the revisions are invalid or not in ascending order.
     """
     newest: dict[int, int] = {}  # fingerprint of the user key -> ordinal of its newest revision
     starts, leaves, ends, tombstones = array("Q"), array("Q"), array("Q"), array("Q")
@@ -172,14 +179,14 @@ def _leaf_error(page: Page, revision: bytes, previous: bytes) -> CorruptError:
 
 
 def hash_all(keyspace: Keyspace, digest: int) -> int:
-    """Extend a CRC-32C over every entry's key and value."""
+    """Continue the CRC-32C ``digest`` over every entry's key and value, and return the result."""
     return _hash_without(keyspace, iter(()), digest)
 
 
 def _hash_without(keyspace: Keyspace, omitted: Iterator[int], digest: int) -> int:
     """Extend a CRC-32C over all entries except the ``omitted`` ordinals, which must ascend.
 
-    The entries of a leaf are contiguous, so each run between two omitted entries takes one call.
+    The entries of a leaf are contiguous, so all entries between two omitted ones are hashed in one call.
     """
     buffer, starts, first = keyspace.buffer, keyspace.starts, 0
     omit = next(omitted, keyspace.entries)
@@ -201,10 +208,12 @@ def hash_kv_at(database: Database, revision: int, compacted_revision: int) -> in
 def hash_kv(keyspace: Keyspace, compacted_revision: int) -> int:
     """Return the unsigned 32-bit HashKV that a member with exactly this keyspace reports at its last revision.
 
-    ``compacted_revision`` is the member's last compaction, or ``NEVER``; it may be later than the snapshot's. The hash
-    is a CRC-32C over the bucket's name and each entry's key and value. It omits the superseded entries up to the
-    compaction, unless no key is live. It also omits a tombstone exactly at the compaction, which etcd removes before
-    3.5.16 and keeps since.
+    ``compacted_revision`` is the revision of the member's last compaction, or ``NEVER_COMPACTED``. It may be later than
+    the snapshot's last compaction.
+
+    The hash is a CRC-32C over the bucket's name and each entry's key and value. It omits the superseded entries up to
+    the compacted revision, unless no key is live. It also omits a tombstone at exactly the compacted revision. etcd
+    before 3.5.16 removes that tombstone, and later versions keep it.
     """
     return _hash_without(keyspace, _compacted_entries(keyspace, compacted_revision), crc32c(BUCKET))
 

@@ -1,4 +1,4 @@
-"""The live keys of a snapshot: for each, the newest value and the revision that wrote it."""
+"""Read the live keys of a snapshot, which are the keys that are not deleted, with their newest value and revision."""
 
 import re
 import struct
@@ -15,7 +15,11 @@ _VALUE_HEADER = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])
 """Matches create_revision, mod_revision and version, then the value's tag and length."""
 
 MAX_VALUE_HEADER_BYTES = 1 + 5 + 3 * (1 + 10) + 1 + 5
-"""An upper limit for the bytes before the value, apart from the key: two tags and lengths, and three tagged numbers."""
+"""The maximum number of bytes that precede the value in an mvccpb.KeyValue, not counting the key itself.
+
+The terms are the key's tag and length (1 + 5), the tag and number of create_revision, mod_revision and version (1 + 10
+each), and the value's tag and length (1 + 5).
+"""
 
 
 class KeyConsumer(Protocol):
@@ -34,14 +38,14 @@ def feed_live_keys(keys: keyspace.Keyspace, *consumers: KeyConsumer) -> None:
     buffer, adders = keys.buffer, [consumer.add for consumer in consumers]
     for start, end in keys.live_offsets():
         pair = buffer[start + keyspace.REVISION_BYTES : end]
-        if key := keyspace.user_key(pair):  # a revision bump leaves an entry without a key
+        if key := keyspace.user_key(pair):  # a restore with --bump-revision leaves an entry without a key
             (mod_revision,) = _MAIN.unpack_from(buffer, start)
             for add in adders:
                 add(key, pair, mod_revision)
 
 
 def read_value(pair: memoryview) -> bytes:
-    """Return the value of an mvccpb.KeyValue, several times faster than the general decoder.
+    """Return the value of an mvccpb.KeyValue, several times faster than a general protobuf decoder.
 
     Raises ``CorruptError``.
     """
@@ -60,7 +64,7 @@ def check_values(keys: keyspace.Keyspace) -> None:
 
 
 def _match_value_header(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:
-    """Match the fields between a pair's key and its value; return None if the pair needs the general decoder."""
+    """Match the fields between the key and the value of an mvccpb.KeyValue. Return None if the layout is unusual."""
     if end - start < 2 or buffer[start] != KEY_TAG or (key_bytes := buffer[start + 1]) >= 0x80:
         return None
     header = _VALUE_HEADER.match(buffer, start + 2 + key_bytes, end)

@@ -1,9 +1,13 @@
 """Parsers for the JSON responses of a running member.
 
-The peer port responds without a quorum to ``GET /members`` (the header ``X-Etcd-Cluster-Id`` has the cluster id),
-``GET /members/hashkv`` with the body ``{"revision": R}``, and ``GET /version``. The client port serves ``GET /health``.
-Its gRPC gateway serves ``POST /v3/kv/range`` and ``POST /v3/maintenance/status``; the gateway writes numbers as
-strings and bytes as base64, and omits zeros.
+The peer port serves three requests, even without a quorum:
+
+- ``GET /members``, whose response has the cluster id in the header ``X-Etcd-Cluster-Id``
+- ``GET /members/hashkv``, with the request body ``{"revision": R}``
+- ``GET /version``
+
+The client port serves ``GET /health``. Its gRPC gateway serves ``POST /v3/kv/range`` and
+``POST /v3/maintenance/status``. The gateway writes numbers as strings and bytes as base64, and omits zeros.
 
 Source: etcd v3.6.14 server/etcdserver/api/etcdhttp/{peer,health,version}.go, server/etcdserver/corrupt.go
 (hashKVHandler), api/etcdserverpb/rpc.proto.
@@ -50,7 +54,7 @@ def _from_base64(text: object) -> bytes:
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
 BoundedList = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
-"""A list of bounded length, because each item and each validation error takes about a kilobyte."""
+"""A list of bounded length, because each item and each validation error takes about a kilobyte of memory."""
 
 
 class _Response(BaseModel):
@@ -60,7 +64,7 @@ class _Response(BaseModel):
 
 
 class Member(_Response):
-    """A member of the cluster as its peers know it. ``name`` is empty until it has started once."""
+    """A member of the cluster as its peers know it. ``name`` is empty until the member's first start."""
 
     id: HexId
     name: str = ""
@@ -70,7 +74,7 @@ class Member(_Response):
 
 
 class HashKv(_Response):
-    """The hash of a member's keyspace at ``revision``; a compacted revision of -1 means never."""
+    """The hash of a member's keyspace at ``revision``. ``compacted_revision`` is -1 if it never compacted."""
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"), ge=1)
     compacted_revision: int = Field(validation_alias="compact_revision")
@@ -95,8 +99,10 @@ class Status(_Response):
     """The status of a member.
 
     Attributes:
+        size_bytes: The size of the database file.
+        used_bytes: The part of that size that is in use. Defragmentation frees the rest.
         leader: The leader's id, or None if there is no leader.
-        errors: Alarms in protobuf's text format, and `etcdserver: no leader`.
+        errors: Alarms in protobuf's text format, plus `etcdserver: no leader` if there is no leader.
     """
 
     cluster_id: HexId = Field(validation_alias=AliasPath("header", "cluster_id"))

@@ -1,7 +1,7 @@
 """Reader for a snapshot file, as `etcdctl snapshot save` writes it: a bbolt file and its sha256.
 
-The last 32 bytes are the sha256 of everything before them. The bbolt part ends on a multiple of 512 bytes, so the
-remainder of the size shows whether there is a trailer: 32 with it, 0 without (a copied ``member/snap/db``).
+The last 32 bytes, the trailer, are the sha256 of everything before them. The bbolt part is a multiple of 512 bytes
+long, so the file's size modulo 512 is 32 with a trailer, and 0 without one, as in a copied ``member/snap/db``.
 `etcdutl snapshot status` does not check the hash; this reader refuses a file that is not intact.
 
 Source: etcd v3.6.14 server/etcdserver/api/v3rpc/maintenance.go (writes it), etcdutl/snapshot/v3_snapshot.go (reads
@@ -41,7 +41,10 @@ class SnapshotFault(Enum):
 
 
 class SnapshotError(RefusedError):
-    """The file is not an intact snapshot. The caller adds the file's path to the message."""
+    """The file is not an intact snapshot. The caller adds the file's path to the message.
+
+    ``fault`` is the kind of defect, and ``remedy`` tells the operator what to do.
+    """
 
     def __init__(self, fault: SnapshotFault, message: str, remedy: str = _SAVE_AGAIN) -> None:
         super().__init__(message)
@@ -71,13 +74,23 @@ class SnapshotMember(_Model):
 
 
 class SnapshotFacts(_Model):
-    """The properties of a snapshot that a plan depends on.
+    """The properties of a snapshot that a restore plan depends on.
 
     Attributes:
-        revision: The revision that a member serves after the restore. It is that of the last entry, or the compacted
-            revision if that is higher, and at least 1.
-        hash_kv: The member's HashKV at ``revision``, until the member compacts past ``compacted_revision``. If
-            ``revision`` itself is compacted, request the hash at revision 0, which means the current one.
+        hashed: Whether the file ends with a sha256 trailer.
+        revision: The revision that a member serves after the restore. It is the highest of the last entry's revision,
+            the compacted revision, and 1.
+        hash_kv: The HashKV that a restored member reports at ``revision``. It is valid until the member compacts past
+            ``compacted_revision``. If ``revision`` itself is compacted, request the hash at revision 0, which means the
+            current revision.
+        live_keys: The number of keys that are not deleted.
+        term: The Raft term; None if an etcd before 3.5 saved the snapshot.
+        consistent_index: The index of the last Raft entry that was applied to the database.
+        stored_with: For each resource, the encryption keys (`PROVIDER NAME`) with which its objects are encrypted at
+            rest. The entry `identity` means that some objects are unencrypted.
+        secret_keys: The encryption keys of Secrets only. Plans of older releases have this field but not
+            ``stored_with``.
+        auth_enabled: Whether etcd's own authentication is on.
     """
 
     size_bytes: int
@@ -85,26 +98,26 @@ class SnapshotFacts(_Model):
     hashed: bool
     page_size_bytes: int
     revision: int
-    compacted_revision: int  # -1: never
-    last_entry_revision: int  # the `revision` of etcdutl; 0 if there is no entry
+    compacted_revision: int  # -1 if the data was never compacted
+    last_entry_revision: int  # the `revision` that `etcdutl snapshot status` prints; 0 if there is no entry
     hash_kv: HashNumber
     key_entries: int  # revisions and tombstones in bucket ``key``
     live_keys: int
-    total_entries: int  # in all buckets: the `totalKey` of etcdutl 3.4 and 3.5
+    total_entries: int  # entries in all buckets; `snapshot status` of etcd 3.4 and 3.5 prints it as `totalKey`
     members: tuple[SnapshotMember, ...]
     cluster_version: str | None
-    storage_version: str | None = None  # None: written by an etcd before 3.6
+    storage_version: str | None = None  # None if an etcd before 3.6 wrote the data
     downgrade_to: str | None = None  # target version of a downgrade in progress
-    term: int | None  # None: saved by an etcd before 3.5
+    term: int | None
     consistent_index: int | None
     alarms: tuple[str, ...]  # such as "NOSPACE on 8e9e05c52164694d"
     kube_system_uid: str | None = None  # distinguishes one Kubernetes cluster from another
     newest_renewal_utc: str | None = None  # the newest lease renewal, which approximates the snapshot's time
-    secret_keys: tuple[str, ...] = ()  # `PROVIDER NAME` of each key that encrypts Secrets at rest
+    secret_keys: tuple[str, ...] = ()
     api_servers: tuple[str, ...] = ()  # addresses of the API servers that used the cluster
     nodes: tuple[str, ...] = ()  # names of the Kubernetes Nodes
     auth_enabled: bool = False
-    stored_with: dict[str, tuple[str, ...]] = {}  # encryption keys by resource; `identity` means unencrypted
+    stored_with: dict[str, tuple[str, ...]] = {}
     managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
 
 
@@ -270,7 +283,7 @@ def _members(database: bbolt.Database) -> Iterator[SnapshotMember]:
 
 
 def _alarms(database: bbolt.Database) -> Iterator[str]:
-    """Read the bucket ``alarm``: the entry's key is an etcdserverpb.AlarmMember (1 member id, 2 alarm)."""
+    """Read the bucket ``alarm``: the entry's key is an etcdserverpb.AlarmMember (member id, alarm type)."""
     for key, _ in database.entries(b"alarm"):
         try:
             number = wire.integer(key, 2)

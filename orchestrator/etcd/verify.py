@@ -27,7 +27,7 @@ class Trailer(Enum):
     """The state of the sha256 at the file's end."""
 
     MATCHES = "fits"
-    ALTERED = "altered"
+    ALTERED = "altered"  # the sha256 does not match the bytes before it
     MISSING = "missing"
 
 
@@ -35,9 +35,11 @@ class Verification(BaseModel):
     """The result of verifying a snapshot.
 
     Attributes:
+        pages: The number of pages in the database. Without a valid meta page it is 0, and ``page_size_bytes`` is None.
         pages_read: The number of pages that are reachable from the root. The others are free or lost.
         damages: Descriptions of the first faults; ``damage_count`` counts all of them.
-        readable_entries: The number of readable revisions of keys; ``readable_revision`` is the newest.
+        readable_entries: The number of key revisions that can be read.
+        readable_revision: The newest of those revisions.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
@@ -89,7 +91,10 @@ class _Walk:
 
     Attributes:
         valid_keys: The keyspace, if all its entries were read without error. Then only its tree is left to check.
-        entered: One byte per page, set when a bucket reaches the page.
+        hashed_bytes: The progress that hashing the file has already reported.
+        entered: One byte per page, set once the page has been visited.
+        entries: The number of readable key revisions so far.
+        revision: The newest of those revisions.
     """
 
     valid_keys: keyspace.Keyspace | None
@@ -131,7 +136,7 @@ class _Walk:
             self.entries, self.revision = valid_keys.entries, valid_keys.last_revision
 
     def leaves(self, bucket: Bucket) -> Iterator[tuple[Page, bytes, bytes]]:
-        """Yield leaf pages from left to right, each with the bounds that the pages above set for its keys."""
+        """Yield leaf pages from left to right, each with the lowest and highest key that its parent pages allow."""
         if bucket.root == 0:
             try:
                 yield bbolt.inline_page(bucket), b"", _LARGEST_KEY
@@ -155,7 +160,10 @@ class _Walk:
                 self.damages.add(_in_bucket(bucket, error))
 
     def check_order(self, page: Page, low: bytes, high: bytes, last: bytes) -> bytes:
-        """Check that keys ascend within a bucket and stay within the bounds above; return the page's last key."""
+        """Check that the page's keys ascend and lie between ``low`` and ``high``. Return the page's last key.
+
+        ``last`` is the last key of the previous page in the same bucket.
+        """
         try:
             for _, key, _ in bbolt.leaf_elements(page):
                 current = bytes(key[: len(_LARGEST_KEY)])
@@ -167,6 +175,7 @@ class _Walk:
         return last
 
     def _revisions(self, page: Page) -> None:
+        """Count the readable revisions on a leaf of the bucket ``key``, and record the first fault."""
         try:
             for _, key, value in bbolt.leaf_elements(page):
                 revision = keyspace.read_revision(key)
@@ -181,10 +190,13 @@ class _Walk:
 def verify(
     buffer: memoryview, report: keyspace.ReportBytes | None = None, hashed_by: Callable[[], FileDigest] | None = None
 ) -> Verification:
-    """Hash the file and check every page. No content makes this raise an error.
+    """Hash the file and check every page. This never raises an error, whatever the file contains.
 
-    ``buffer`` should be a read-only ``mmap``. ``report`` receives the bytes read so far, which add up to twice the
-    file's size. A caller that hashes the file in parallel passes ``hashed_by``, and reports that half itself.
+    ``buffer`` should be a read-only ``mmap``. ``report`` receives the number of bytes read so far. That number
+    approaches twice the file's size, because one pass hashes the file and a second pass checks its pages.
+
+    A caller that hashes the file in parallel passes ``hashed_by``, which returns the digest. That caller must report
+    the progress of the hashing pass itself.
     """
     progress, damages, body = _ProgressThrottle(report), _Damages(), buffer[: body_bytes(len(buffer))]
     strict = _read_strictly(body)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 Minor = tuple[int, int]
+"""The major and minor number of a version, such as `(3, 5)`."""
 
 
 def split_version(text: str) -> tuple[int, int, int] | None:
@@ -32,7 +33,7 @@ def image_version(image: str) -> str:
 
 
 def newest_version(*recorded: str | None) -> Minor | None:
-    """Return the newest of the versions that a database records, or None if it records none.
+    """Return the newest of the versions that are recorded in a database, or None if there are none.
 
     A database records the cluster version and, from etcd 3.6 on, its storage version.
     """
@@ -42,9 +43,12 @@ def newest_version(*recorded: str | None) -> Minor | None:
 def startup_refusal(server: Minor, written: Minor | None, downgrade_to: Minor | None) -> str:
     """Return the reason why etcd would exit at startup with a restored database, or "" if it would start.
 
+    ``server`` is etcd's version, and ``written`` is the newest version recorded in the database. ``downgrade_to`` is
+    the target of a downgrade that was in progress when the snapshot was taken.
+
     etcd 3.6 and later compare the database's versions with their own (server/storage/schema/schema.go, Validate;
-    etcdserver/version/downgrade.go, MustDetectDowngrade). Older ones know only the downgrade (etcd 3.5,
-    server/etcdserver/api/membership/downgrade.go, mustDetectDowngrade).
+    etcdserver/version/downgrade.go, MustDetectDowngrade). etcd 3.5 checks only the downgrade target
+    (server/etcdserver/api/membership/downgrade.go, mustDetectDowngrade).
     """
     if server >= (3, 6) and written and written > server:
         return f"etcd {format_version(server)} does not start with data of {format_version(written)}"
@@ -56,9 +60,9 @@ def startup_refusal(server: Minor, written: Minor | None, downgrade_to: Minor | 
 
 
 def can_restore_for(tool: Minor, server: Minor) -> bool:
-    """Return whether a member that this version of the restore tool created can find its peers.
+    """Return whether an etcd of version ``server`` finds its peers in data restored by a tool of version ``tool``.
 
-    etcd 3.6 and later read the members from the database, where etcdctl 3.4 leaves the old ones (etcd 3.4,
-    clientv3/snapshot/v3_snapshot.go).
+    etcd 3.6 and later read the member list from the database, but etcdctl 3.4 leaves the old cluster's members there
+    (etcd 3.4, clientv3/snapshot/v3_snapshot.go).
     """
     return tool >= (3, 5) or server < (3, 6)

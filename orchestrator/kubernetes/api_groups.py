@@ -9,7 +9,10 @@ Source: kubernetes/kubernetes v1.20 to v1.37, pkg/kubeapiserver/default_storage_
 from orchestrator.kubernetes.registry import OTHER_KEYS
 
 NOT_SERVED = frozenset(("masterleases", "peerserverleases", "ranges", OTHER_KEYS))
-"""Keys that API servers keep for their own use: their leases, and the addresses and ports that they allocated."""
+"""The resources in etcd that no API serves.
+
+These are the API servers' own leases, the addresses and ports that they allocated, and keys that are not objects.
+"""
 _BUILT_IN = {
     "": "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods "
     "podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services",
@@ -42,7 +45,7 @@ _STORED_AS = {"controllers": "replicationcontrollers", "ingress": "ingresses"}
 
 
 def api_resource(resource: str) -> str:
-    """Return `GROUP/RESOURCE` for a resource that `kubernetes.registry` names; the core group is empty.
+    """Return `GROUP/RESOURCE` for the ``resource`` of an ``ObjectKey``. The core group is the empty string.
 
     Return "" if no known API serves the resource, as for address ranges and the leases of API servers.
     """

@@ -1,6 +1,6 @@
 """Summarize the Kubernetes objects of a snapshot: counts, and the objects that matter for a restore.
 
-Source of the field numbers, each a ``generated.proto`` below staging/src/k8s.io in kubernetes/kubernetes:
+The field numbers are from ``generated.proto`` in these directories below staging/src/k8s.io in kubernetes/kubernetes:
 apimachinery/pkg/apis/meta/v1, api/core/v1 (PersistentVolume, PersistentVolumeClaim, Namespace), api/coordination/v1
 (Lease), api/admissionregistration/v1, apiextensions-apiserver/pkg/apis/apiextensions/v1. Field numbers never change
 there.
@@ -60,7 +60,10 @@ class Definition(Frozen):
 
 
 class Webhook(Frozen):
-    """One admission webhook. With policy `Fail`, it blocks matching requests while its server is down."""
+    """One admission webhook. With policy `Fail`, it blocks matching requests while its server is down.
+
+    ``configuration`` is the name of the webhook configuration object that contains the webhook.
+    """
 
     configuration: str
     kind: str  # "mutating" or "validating"
@@ -69,7 +72,10 @@ class Webhook(Frozen):
 
 
 class Encryption(Frozen):
-    """The number of objects of one resource that are encrypted at rest with one key."""
+    """The number of objects of one resource that are encrypted at rest with one key.
+
+    ``provider`` is the encryption provider, such as `aescbc`, and ``key`` is the key's name.
+    """
 
     resource: str
     provider: str
@@ -81,6 +87,13 @@ class Contents(Frozen):
     """A summary of the Kubernetes objects in a snapshot.
 
     Attributes:
+        prefix: The prefix of Kubernetes' keys, such as `/registry/`.
+        nodes: The names of the Nodes.
+        master_leases: The addresses of the API servers, each of which keeps a lease in etcd.
+        claims: The PersistentVolumeClaims.
+        definitions: The CustomResourceDefinitions.
+        plain_secrets: The number of Secrets that are not encrypted at rest.
+        kube_system_uid: The UID of the namespace kube-system, which identifies the cluster.
         newest_renewal_utc: The newest renewal of a kubelet's lease (ISO 8601), which approximates the snapshot's time.
         unreadable: The number of unencrypted objects that could not be decoded.
         tenants: The number of keys under each top-level prefix that is not Kubernetes' own, such as `/calico`.
@@ -89,7 +102,7 @@ class Contents(Frozen):
     prefix: str
     objects: tuple[ObjectCount, ...]
     nodes: tuple[str, ...]
-    master_leases: tuple[str, ...]  # addresses of API servers
+    master_leases: tuple[str, ...]
     volumes: tuple[Volume, ...]
     claims: tuple[VolumeClaim, ...]
     definitions: tuple[Definition, ...]
@@ -127,7 +140,7 @@ class Contents(Frozen):
 
     @property
     def secret_keys(self) -> tuple[str, ...]:
-        """`PROVIDER NAME` of each key that encrypts Secrets."""
+        """The encryption keys with which Secrets are encrypted at rest, each as `PROVIDER NAME`."""
         return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
 
 
@@ -140,7 +153,10 @@ class ContentsReader:
         self._objects: dict[KnownDirectory, list[tuple[bytes, object]]] = {}
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        """Count one key. Raises ``CorruptError`` for a malformed pair, but never for a malformed object."""
+        """Count one key. ``pair`` is its mvccpb.KeyValue.
+
+        Raises ``CorruptError`` if ``pair`` is malformed, but never if the Kubernetes object in it is.
+        """
         known, encryption = self._folders.add(user_key), None
         if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):
             encryption = encryption_key(read_value(pair))
@@ -201,6 +217,7 @@ class ContentsReader:
 
 
 def _read(reader: Callable[[bytes], object], value: bytes) -> object:
+    """Return what ``reader`` decodes from the value, or the ``ObjectError`` that it raises."""
     try:
         return reader(value)
     except ObjectError as error:

@@ -1,8 +1,8 @@
 r"""Read single fields of a stored Kubernetes object, in Protocol Buffers or JSON.
 
-The API server stores a built-in kind as ``k8s\0`` and a runtime.Unknown, which names the kind and contains the
-object. Custom resources are JSON or CBOR, and with `--storage-media-type=application/json` all objects are JSON. Values
-that are encrypted at rest start with ``k8s:enc:``.
+The API server stores a built-in kind as ``k8s\0`` followed by an envelope (runtime.Unknown), which names the kind and
+contains the object. Custom resources are JSON or CBOR, and with `--storage-media-type=application/json` all objects are
+JSON. Values that are encrypted at rest start with ``k8s:enc:``.
 
 A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
 Malformed bytes raise ``ObjectError``.
@@ -18,10 +18,10 @@ from orchestrator.etcd import wire
 PROTOBUF_PREFIX = b"k8s\0"
 CBOR_PREFIX = b"\xd9\xd9\xf7"
 Message = memoryview | dict[str, Any]
-"""An object or a message within it."""
+"""An object or a message within it: undecoded Protocol Buffers, or decoded JSON."""
 
 _BASE64_TAG = 22
-_TYPE_META, _RAW = 1, 2  # of runtime.Unknown
+_TYPE_META, _RAW = 1, 2  # field numbers of runtime.Unknown
 ENCRYPTED_PREFIX = b"k8s:enc:"
 _HEADER_BYTES = 512
 
@@ -38,8 +38,8 @@ class Field(NamedTuple):
 
 
 METADATA, SPEC, STATUS = Field(1, "metadata"), Field(2, "spec"), Field(3, "status")
-NAME, UID = Field(1, "name"), Field(5, "uid")  # of ObjectMeta
-API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # of TypeMeta
+NAME, UID = Field(1, "name"), Field(5, "uid")  # fields of ObjectMeta
+API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # fields of TypeMeta
 _MAP_KEY = Field(1, "")
 
 
@@ -68,7 +68,8 @@ def open_envelope(value: bytes) -> tuple[str, memoryview]:
 def read_cbor(value: bytes) -> dict[str, Any]:
     """Decode a CBOR object into JSON types. Raises ``ObjectError``.
 
-    Source: k8s.io/apimachinery pkg/runtime/serializer/cbor. It writes text as byte strings, and tags real bytes.
+    Source: k8s.io/apimachinery pkg/runtime/serializer/cbor. That serializer writes text as CBOR byte strings, and
+    marks binary data with a tag.
     """
     import cbor2
 

@@ -1,8 +1,8 @@
 """Nodes and their leases, as the API server stores them.
 
-Source, each a ``generated.proto`` below staging/src/k8s.io in kubernetes/kubernetes: apimachinery/pkg/runtime
-(Unknown, TypeMeta), apimachinery/pkg/apis/meta/v1 (ObjectMeta, MicroTime), api/coordination/v1 (Lease, LeaseSpec),
-api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress). A field's number never changes there.
+The field numbers are from ``generated.proto`` in these directories below staging/src/k8s.io in kubernetes/kubernetes:
+apimachinery/pkg/runtime (Unknown, TypeMeta), apimachinery/pkg/apis/meta/v1 (ObjectMeta, MicroTime), api/coordination/v1
+(Lease, LeaseSpec), api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress). A field's number never changes there.
 """
 
 from contextlib import suppress
@@ -29,11 +29,11 @@ from orchestrator.kubernetes.fields import (
     open_object,
 )
 
-NODES = "/registry/minions/"  # + node name
-NODE_LEASES = "/registry/leases/kube-node-lease/"  # + node name
+NODES = "/registry/minions/"  # a Node's key is this prefix followed by its name
+NODE_LEASES = "/registry/leases/kube-node-lease/"  # the key of a Node's Lease is this prefix followed by its name
 
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-"""Labels of Nodes with an API server; the second one until Kubernetes 1.23."""
+"""The labels that mark a Node with an API server. The second label was used until Kubernetes 1.23."""
 _CLUSTER_API = ("cluster.x-k8s.io/cluster-namespace", "cluster.x-k8s.io/cluster-name")
 """Annotations that Cluster API's Machine controller puts on a Node."""
 _ANNOTATIONS, _KEY, _VALUE = Field(12, "annotations"), Field(1, "key"), Field(2, "value")
@@ -53,10 +53,12 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A v1 Node; ``ready`` is its Ready condition: "True", "False", "Unknown", or "" if it has none.
+    """A v1 Node.
 
-    ``address`` is its first internal address, empty if it has none. ``managed_by`` is `NAMESPACE/NAME` of the Cluster
-    API cluster that owns it.
+    Attributes:
+        ready: The status of its Ready condition: "True", "False", "Unknown", or "" if it has none.
+        address: Its first internal address; empty if it has none.
+        managed_by: `NAMESPACE/NAME` of the Cluster API cluster that owns the Node; empty if there is none.
     """
 
     name: str
@@ -119,7 +121,7 @@ def _first(status: Message, repeated: Field, kind: str, value: Field) -> str:
 
 
 def _micro_time(message: Message) -> datetime | None:
-    """Read a MicroTime: seconds = 1 since 1970, nanos = 2; it keeps microseconds only. Raises ``ObjectError``."""
+    """Read a MicroTime, whose fields are seconds since 1970 (1) and nanoseconds (2). Raises ``ObjectError``."""
     if not message or not isinstance(message, memoryview):
         return None
     try:
@@ -131,7 +133,7 @@ def _micro_time(message: Message) -> datetime | None:
 
 
 def _timestamp(text: str) -> datetime | None:
-    """Read a time in JSON; none if it is empty. Raises ``ObjectError``, also without a time zone."""
+    """Parse a JSON timestamp, or return None if it is empty. Raises ``ObjectError`` if invalid or without a zone."""
     if not text:
         return None
     try:
@@ -145,7 +147,7 @@ def _timestamp(text: str) -> datetime | None:
 
 
 class NodesReader:
-    """Collects the readable Nodes among a snapshot's live keys in ``nodes``."""
+    """Receives a snapshot's live keys, and collects the readable Nodes in the attribute ``nodes``."""
 
     def __init__(self) -> None:
         self.nodes: list[Node] = []
@@ -153,5 +155,5 @@ class NodesReader:
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         """Keep the object if it is a Node."""
         if b"/minions/" in user_key:
-            with suppress(ObjectError):  # a custom resource of that name, or an encrypted one
+            with suppress(ObjectError):  # a custom resource named `minions`, or an encrypted Node
                 self.nodes.append(read_node(read_value(pair)))

@@ -1,7 +1,8 @@
 """Parse the keys under which Kubernetes stores its objects in etcd: ``PREFIX/RESOURCE[/NAMESPACE]/NAME``.
 
-The prefix is the API server's ``--etcd-prefix``, by default `/registry`. A resource of a group with a dot in its name
-is stored under that group. Services and endpoints are both stored under `services/`.
+The prefix is the API server's ``--etcd-prefix``, by default `/registry`. For a custom resource, RESOURCE is
+`GROUP/PLURAL`, and the group is recognized by the dot in its name. Services and endpoints are both stored under
+`services/`.
 
 A key's *directory* is the key up to its last slash.
 
@@ -26,7 +27,7 @@ _KNOWN_DIRECTORY = re.compile(
 _NAMESPACES, _KUBE_SYSTEM = b"namespaces", b"kube-system"
 
 OTHER_KEYS = "other keys"
-"""The resource of a key that is not an object of Kubernetes, such as ``compact_rev_key``."""
+"""The resource name for keys that are not Kubernetes objects, such as ``compact_rev_key``."""
 
 
 class ObjectKey(NamedTuple):
@@ -60,13 +61,19 @@ def read_key(prefix: bytes, key: bytes) -> ObjectKey:
 
 
 class KnownDirectory(NamedTuple):
-    """A directory that only Kubernetes writes. The text before it is a candidate for the API server's prefix."""
+    """A key directory that only Kubernetes writes, such as `/registry/minions`.
+
+    ``prefix`` is the text before the well-known ``kind``. It is a candidate for the API server's prefix.
+    """
 
     prefix: bytes
     kind: bytes  # such as b"persistentvolumes"
 
     def is_evidence(self, name: bytes) -> bool:
-        """Return whether a key with this name is evidence for the prefix. Among namespaces, only kube-system is."""
+        """Return whether a key with this name suggests that ``prefix`` is the API server's.
+
+        Any name does, except in the directory of namespaces, where only kube-system counts.
+        """
         return bool(name) and (self.kind != _NAMESPACES or name == _KUBE_SYSTEM)
 
 
@@ -79,10 +86,10 @@ def known_directory(directory: bytes) -> KnownDirectory | None:
 class _DirectoryCount:
     """The number of keys in a directory, and how many of them (``votes``) are evidence for its prefix."""
 
-    __slots__ = ("keys", "landmark", "votes")
+    __slots__ = ("keys", "known", "votes")
 
     def __init__(self, name: bytes) -> None:
-        self.keys, self.votes, self.landmark = 0, 0, known_directory(name)
+        self.keys, self.votes, self.known = 0, 0, known_directory(name)
 
 
 class KeyCounter:
@@ -98,21 +105,22 @@ class KeyCounter:
         if directory is None:
             directory = self._directories[name] = _DirectoryCount(name)
         directory.keys += 1
-        if directory.landmark is None or not directory.landmark.is_evidence(last):
+        if directory.known is None or not directory.known.is_evidence(last):
             return None
         directory.votes += 1
-        return directory.landmark
+        return directory.known
 
     def prefix(self) -> bytes:
         """Return the most likely prefix, or `/registry/` if there is no evidence.
 
-        A prefix with the namespace kube-system wins, then the one with the most well-known resources, then the one with
-        the most keys. A custom resource can imitate a well-known directory, but only one.
+        Candidates are ranked by whether they have the namespace kube-system, then by their number of well-known
+        resources, then by their number of keys. The keys of a custom resource may look like one well-known resource,
+        but not like several.
         """
         kinds: dict[bytes, Counter[bytes]] = {}
         for directory in self._directories.values():
-            if directory.landmark and directory.votes:
-                prefix, kind = directory.landmark
+            if directory.known and directory.votes:
+                prefix, kind = directory.known
                 kinds.setdefault(prefix, Counter())[kind.partition(b"/")[0]] += directory.votes
 
         def weight(prefix: bytes) -> tuple[bool, int, int, int]:

@@ -6,7 +6,7 @@ Built-in kinds are stored as Protocol Buffers, whose fields have only numbers. A
 A line of the table is `NUMBER NAME FLAGS TYPE`. The flags are ``o`` (omitted if empty), ``z`` (omitted if zero) and
 ``p`` (a pointer, so absent differs from zero). The name `-` means that JSON inlines the field into its parent.
 
-Source of what JSON looks like, in k8s.io/apimachinery: pkg/apis/meta/v1/{time,micro_time,duration,fields_proto}.go,
+Source of the JSON formats, in k8s.io/apimachinery: pkg/apis/meta/v1/{time,micro_time,duration,fields_proto}.go,
 pkg/api/resource/quantity.go, pkg/util/intstr; in k8s.io/apiextensions-apiserver: pkg/apis/apiextensions/v1/marshal.go.
 """
 
@@ -34,7 +34,13 @@ _MAX_DEPTH = 64
 
 
 class StructField(NamedTuple):
-    """A field of a Go struct. ``name`` is empty if JSON inlines the field into its parent."""
+    """A field of a Go struct.
+
+    Attributes:
+        name: The name in JSON; empty if JSON inlines the field into its parent.
+        flags: The letters `o`, `z` and `p`, as the module's docstring explains.
+        kind: The type: a scalar such as `string`, a struct's name, `[]TYPE`, `map TYPE` or `items TYPE`.
+    """
 
     name: str
     flags: str
@@ -56,14 +62,18 @@ class DecodedObject(NamedTuple):
 
 
 class Schema:
-    """The built-in kinds: the struct of each `APIVERSION KIND`, and the fields of each struct."""
+    """The table of built-in kinds.
+
+    ``kinds`` maps each `APIVERSION KIND` to the name of its Go struct. ``structs`` maps each struct's name to its lines
+    of the table, one per field.
+    """
 
     def __init__(self, kinds: Mapping[str, str], structs: Mapping[str, Sequence[str]]) -> None:
         self._kinds, self._structs = kinds, structs
         self._fields: dict[str, dict[int, StructField]] = {}
 
     def decode(self, value: bytes) -> DecodedObject:
-        """Return the object of a stored value. Raises ``ObjectError``: it is encrypted, damaged, or of another kind."""
+        """Decode a stored value. Raises ``ObjectError`` if it is encrypted, damaged, or of an unknown kind."""
         if encryption := encryption_key(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PROTOBUF_PREFIX):
@@ -116,7 +126,7 @@ class _ObjectDecoder:
             if occurrences is None and ("p" in field.flags or "." in field.kind.partition(" ")[0]):
                 if field.flags == "p":
                     decoded[field.name] = None
-                continue  # Go always writes a struct, so the release that wrote the object lacked this field
+                continue  # an unset pointer, or a struct that the writing Kubernetes release did not have yet
             value = self._value(field.kind, occurrences or [], f"{path}{field.name}.")
             if not field.name:
                 decoded |= value or {}
@@ -139,7 +149,7 @@ class _ObjectDecoder:
     def _single(self, kind: str, value: wire.Value | None, path: str) -> Json:
         if scalar := _SCALARS.get(kind):
             return scalar(value)
-        if kind.startswith("items "):  # a named list is a message with one repeated field
+        if kind.startswith("items "):  # a Go list type with its own name is a message with one repeated field
             return [self._single(kind[6:], item, path) for _, item in wire.fields(_message(value))]
         self._depth += 1
         if self._depth > _MAX_DEPTH:

@@ -34,7 +34,12 @@ class ObjectQuery(NamedTuple):
 
 
 class ObjectStore:
-    """The objects of a snapshot. The keys are indexed once, and values are read on demand."""
+    """The objects of a snapshot. The keys are indexed once, and values are read on demand.
+
+    Attributes:
+        prefix: The prefix of Kubernetes' keys, such as `/registry/`.
+        counts: The number of objects, by resource and namespace.
+    """
 
     def __init__(self, keys: Keyspace) -> None:
         """Index the keys. Raises ``CorruptError``."""
@@ -67,7 +72,11 @@ def checksum(value: bytes) -> int:
 
 
 class _ValueCollector:
-    """Copies the values of the keys with the given names in each directory. The empty name matches every key."""
+    """Copies the values of selected keys.
+
+    ``names`` maps each directory, which is a key up to its last slash, to the names wanted in it. The empty name
+    matches every key.
+    """
 
     def __init__(self, names: Mapping[bytes, set[bytes]]) -> None:
         self._names = names

@@ -1,4 +1,4 @@
-"""Read persistent volumes and claims. Their data is outside etcd, under a handle of the storage driver.
+"""Read PersistentVolumes and their claims. etcd holds only the storage driver's id of a volume, not its data.
 
 Source: kubernetes/kubernetes staging/src/k8s.io/api/core/v1/generated.proto (PersistentVolumeSpec,
 PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReference).
@@ -7,7 +7,7 @@ PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReferen
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.fields import METADATA, NAME, SPEC, Field, Message, get_message, get_text, open_object
 
-_NAMESPACE = Field(3, "namespace")  # of ObjectMeta
+_NAMESPACE = Field(3, "namespace")  # a field of ObjectMeta
 _SOURCE, _CLAIM_REF, _CLASS = Field(2, ""), Field(4, "claimRef"), Field(6, "storageClassName")
 _REF_NAMESPACE, _REF_NAME = Field(2, "namespace"), Field(3, "name")
 _VOLUME_NAME, _CLAIMED_CLASS = Field(3, "volumeName"), Field(5, "storageClassName")
@@ -35,8 +35,10 @@ _IN_TREE: tuple[tuple[Field, tuple[Field, ...]], ...] = (
 class Volume(Frozen):
     """A PersistentVolume.
 
-    ``driver`` is a CSI driver or the name of an in-tree source, `unknown` for any other; ``handle`` is the driver's
-    id for the volume. ``claim`` is `NAMESPACE/NAME`, or empty.
+    Attributes:
+        driver: The name of a CSI driver or of an in-tree source such as `nfs`; `unknown` for any other source.
+        handle: The driver's id for the volume.
+        claim: `NAMESPACE/NAME` of the PersistentVolumeClaim that the volume is bound to, or empty.
     """
 
     name: str
@@ -47,7 +49,7 @@ class Volume(Frozen):
 
 
 class VolumeClaim(Frozen):
-    """A PersistentVolumeClaim. ``volume`` is empty until the claim is bound."""
+    """A PersistentVolumeClaim. ``volume`` is the name of its PersistentVolume, or empty until it is bound."""
 
     namespace: str
     name: str
@@ -82,7 +84,7 @@ def read_claim(value: bytes) -> VolumeClaim:
 
 
 def _source(source: Message) -> tuple[str, str]:
-    """Return driver and handle."""
+    """Return the storage driver of a PersistentVolumeSource, and the driver's id for the volume."""
     if csi := get_message(source, _CSI):
         return get_text(csi, _CSI_DRIVER), get_text(csi, _CSI_HANDLE)
     for kind, names in _IN_TREE:

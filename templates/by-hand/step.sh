@@ -6,7 +6,7 @@ cd "$(dirname "$0")" || exit 1
 read -r host state run <host
 
 run_step() { # STEP: sets `output` to the result.
-    attempt=$(cat "$state/$run/attempt")
+    attempt=$(cat "$state/$run/attempt") # Each start or resume of the run is an attempt: NUMBER-byhand here.
     case $attempt in
     *-byhand) ;;
     *)
@@ -14,8 +14,8 @@ run_step() { # STEP: sets `output` to the result.
         return 1
         ;;
     esac
-    if grep -qsx 0 "$state/$run/steps/$1"/*/exit; then return 0; fi
-    read -r _ limit leaves_daemon rerunnable script <"steps/$1"
+    if grep -qsx 0 "$state/$run/steps/$1"/*/exit; then return 0; fi # The step has succeeded in some attempt.
+    read -r _ limit leaves_daemon rerunnable script <"steps/$1" # The first line is a comment with these settings.
     if [ "$script" = - ]; then script=; fi
     case $(action_state "$state/$run/steps/$1/$attempt") in
     waiting* | running*) ;; # `act` starts the step, or waits for it.
@@ -32,7 +32,7 @@ run_step() { # STEP: sets `output` to the result.
     return 1
 }
 
-next_attempt() { # A failed step can run again only in a later attempt.
+next_attempt() { # Registers a new attempt, because a failed step can run again only in a later one.
     attempt=$(($(attempt_number "$attempt") + 1))-byhand
     output=$(settle "$state" "$run" "$attempt" 600 | tail -n 1)
     [ "$output" = settled ]

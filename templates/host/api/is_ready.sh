@@ -1,12 +1,12 @@
 # Exits 0 if the API server on this host reports that it is ready, and the controllers are running.
 # values: port starts [private] [kubeconfig] [controller_pods] [controller_units] addresses...
-#   starts            the directory of the step that starts the API server
+#   starts            the directory of the step that starts the API server; it exists once that step has begun
 #   private           a directory that holds the client's key while this script runs
 #   controller_pods   the controllers that run as static pods, separated by spaces
 #   controller_units  the controllers that run as units
 {% include "host/lib/api_ready.sh" %}
 {% include "host/lib/controllers.sh" %}
-# Once the server has been started, wait here: over a slow connection, the next probe would cost another round trip.
+# Once the server has been started, wait here: over a slow connection, calling this script again costs a round trip.
 seconds=0
 if [ -e "$starts" ]; then seconds=3; fi
 if reason=$(await_api "$seconds" "$@"); then
@@ -15,6 +15,7 @@ if reason=$(await_api "$seconds" "$@"); then
     exit
 fi
 if [ -z "$reason" ]; then
+    # Keep only the text between the quotes after `err=`.
     error=$(fatal_log_line kube-apiserver "$starts" | sed 's/.*err=[\\"]*//; s/[\\"].*//')
     if [ -n "$error" ]; then reason="it has ended: $error"; else reason="no answer"; fi
 fi

@@ -1,4 +1,5 @@
-# Gives the API server on this host time to become ready before the controllers start. Never fails: they start regardless.
+# Gives the API server on this host time to become ready before the controllers start. Never fails, because the
+# controllers should start in any case.
 # values: port seconds [private] [kubeconfig] addresses...
 #   private   a directory that holds the client's key while this script runs
 # A controller-manager that finds no API server for ten seconds exits, and kubelet delays its next start.

@@ -1,6 +1,7 @@
 # Writes an archive of configuration, certificates and keys to standard output, and lists omitted files on standard error.
 # values: paths...
-# Old data that `kubeadm upgrade` or a run has set aside is excluded, and so are our own drop-ins.
+# The archive omits old data that `kubeadm upgrade` or this tool (names with `.kr-`) has set aside, and the systemd
+# drop-ins with which this tool keeps units stopped.
 command -v tar >/dev/null || { echo "tar is not installed" >&2; exit 1; }
 for path; do # Keep in "$@" only the paths to archive.
     shift

@@ -1,5 +1,5 @@
-# Exits 0 if this host can take scheduled backups: only root can change their directory, and `age`, if needed, accepts the
-# recipients' keys. Otherwise prints the reason.
+# Exits 0 if this host can take scheduled backups, and otherwise prints the reason. Only root may be able to change the
+# backup directory FOLDER. If backups are encrypted, `age` must accept the recipients' keys.
 # values: folder [on_failure] recipients...
 #   on_failure   a unit that systemd must be able to load
 #   recipients   pairs of `-r` and a public key; none if backups are not encrypted

@@ -4,9 +4,11 @@
 #   program         an etcd binary of the version that wrote the data
 #   name            the member's name, which etcd writes into the data
 #   wal             the separate WAL directory, if any
-#   log             the last WAL file, whose SHA256 the laptop has read; the bytes after OFFSET are a torn record
+#   log             the name of the last WAL file; SHA256 is its hash when the laptop read it
+#   offset          where the valid records in LOG end; any bytes after that are a partly written record
 #   record          a record in base64 that marks the newest entries as committed; written to the copy of LOG at OFFSET
 #   seconds         how long replaying the WAL may take
+#   quota           etcd's --quota-backend-bytes
 #   RUN/safety.db   the snapshot
 {% include "host/lib/member_files.sh" %}
 {% include "host/lib/throwaway_etcd.sh" %}
@@ -35,6 +37,7 @@ if [ -n "$record" ]; then
 fi
 if ! start_etcd "$program" "$seconds" --name "$name" --data-dir . --force-new-cluster --quota-backend-bytes "$quota" \
     --initial-advertise-peer-urls http://localhost:1 --initial-cluster "$name=http://localhost:1"; then
+    # Take the message of the first fatal log line, without its stack trace.
     reason=$(grep -aE -m 1 '"level":"(fatal|panic)"|^panic: | C \| ' log | sed 's/.*"msg"://; s/,"stacktrace".*//')
     echo "etcd cannot open a copy of $member: $(echo "${reason:-$(tail -n 1 log)}" | cut -c 1-300)"
     exit 1

@@ -1,19 +1,23 @@
-# Claims this host for the run. At most one run can have the claim at a time.
+# Claims (reserves) this host for the run, by creating the file STATE/claim. At most one run can have the claim at a
+# time.
 # values: laptop [undone]
-#   undone   the run that this run undoes: its claim is taken over, its attempts are fenced, and a marker in its
-#            directory records that it cannot continue
+#   laptop   the name of the operator's machine, which others see in the claim
+#   undone   the id of the run that this run undoes; its claim is taken over, and it is kept from continuing
 {% include "host/lib/forget.sh" %}
 {% include "host/lib/holder.sh" %}
 claim=$STATE/claim mine=$STATE/$RUN/claim
 exit_as_taken() { describe_holder "$claim" >&2; exit 11; }
 
+# fence_undone_run: raises the undone run's attempt number, so that its laptop can change nothing, and marks it as
+# undone.
 fence_undone_run() {
     other=$STATE/$undone
     newest=$(cat "$other/attempt" 2>/dev/null)
+    # An attempt is NUMBER-NONCE; this writes the next number.
     echo "$((${newest%%-*} + 1))-undone" >"$other/attempt.part" || exit 1
     echo "$RUN" >"$other/undone.part" || exit 1
     sync "$other/attempt.part" "$other/undone.part" || exit 1
-    # The marker comes first: a laptop that saw only the new number would resume with a higher one, past the fence.
+    # Publish `undone` first: a laptop that saw only the new number would just resume with a higher one.
     for name in undone attempt; do
         mv "$other/$name.part" "$other/$name" || exit 1
         sync "$other" || exit 1
@@ -39,6 +43,6 @@ else
     mv "$mine.part" "$mine"
     ln "$mine" "$claim" || exit_as_taken # Creating a hard link is exclusive, so only one of two laptops succeeds.
 fi
-: >>"$STATE/alive"
+: >>"$STATE/alive" # the heartbeat file, whose age shows whether the laptop is still working
 touch "$STATE/alive"
 sync "$STATE"

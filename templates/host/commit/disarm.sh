@@ -1,4 +1,5 @@
-# Renames a restore.db that run UNDONE left behind, because etcd's pod would restore that file on its next start.
+# Renames a restore.db that was left behind by the run with the id UNDONE, because etcd's pod would restore that file on
+# its next start.
 # values: data undone
 {% include "host/lib/act.sh" %}
 {% include "host/lib/cancel_scheduled_restore.sh" %}

@@ -1,10 +1,12 @@
-# Installs files from the archive, each with a rename. An existing file is kept under a name that contains the run's id.
+# Installs a master's files from a backup archive, each with a rename. An existing file is kept under a name that
+# contains the run's id.
 # values: from units [relabel] paths...
 #   from              the directory with the archive's files
 #   relabel           not empty if the archive has no SELinux labels, so that the policy must provide them
 #   units             the units that start the control plane, separated by spaces
-#   paths             each directory comes before its contents
-#   STATE/RUN/placed  a line for each path, written before the change: `old`, `new` or `folder`, its content, its path
+#   paths             the paths to install; each directory comes before its contents
+#   STATE/RUN/placed  the record for an undo. Before a path changes, it gets a line KIND CONTENT_ID PATH, where KIND is
+#                     `old` (replaces a file), `new` or `folder`
 {% include "host/lib/act.sh" %}
 {% include "host/lib/put_files.sh" %}
 refuse_if_units_run $units

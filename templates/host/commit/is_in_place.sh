@@ -1,4 +1,4 @@
-# Exits 0 if these paths match the archive.
+# Exits 0 if these paths match their copies in FROM, the directory with the files of the backup archive.
 # values: from paths...
 {% include "host/lib/put_files.sh" %}
 code=0

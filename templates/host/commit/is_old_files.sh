@@ -1,4 +1,4 @@
-# Exits 0 if none of the files that run UNDONE set aside is left.
+# Exits 0 if every file that was set aside by the run with the id UNDONE is back in its place.
 # values: state undone
 {% include "host/lib/put_files.sh" %}
 [ -e "$state/$undone/placed" ] || exit 0

@@ -1,6 +1,6 @@
 # Exits 0 if the restored data is in place, or if this run has since allowed the host to start.
 # values: state run member [wal] lifts
-#   lifts   the directory of the step that allows the host to start
+#   lifts   the directory of the step that allows the host's units to start again
 {% include "host/lib/member_files.sh" %}
 {% include "host/lib/exit_if_lifted.sh" %}
 [ -d "$member" ] || { echo "$member does not exist"; exit 1; }

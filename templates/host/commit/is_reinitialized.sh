@@ -1,5 +1,6 @@
-# Exits 0 if the pod has carried out the command and written a new command-result. Until then, prints the last line that
-# the pod has logged since the command (vendor's page, "Restoring single etcd instance": the log has the result too).
+# Exits 0 if Kublr's etcd pod has carried out the command in DATA/command and written a new DATA/command-result. Until
+# then, prints the last line that the pod has logged since the command was written. The log has the result too (vendor's
+# page, "Restoring single etcd instance").
 # values: state run data
 before=$state/$run/result.before
 [ -e "$before" ] || { echo "not scheduled yet"; exit 1; }
@@ -27,5 +28,5 @@ if [ "$(stat -c '%i %s %y' "$data/command-result" 2>/dev/null)" = "$(cat "$befor
 fi
 result=$(head -c 400 "$data/command-result" | tr '\n' ' ')
 case $result in
-*fail* | *rror*) echo "the pod says: $result"; exit 1 ;;
+*fail* | *rror*) echo "the pod says: $result"; exit 1 ;; # `fail`, `Error` or `error`
 esac

@@ -1,4 +1,4 @@
-# Exits 0 if each of the schedule's files is as planned and its timers are active.
+# Exits 0 if each of the backup schedule's files is as planned and its timers are active.
 # values: files...
 #   files   pairs of PATH and SHA256; a file with an empty SHA256 must not exist
 while [ "$#" -gt 0 ]; do

@@ -1,5 +1,6 @@
-# Exits 0 if the old data is in place, rather than the data that the run restored.
+# Exits 0 if MEMBER holds the old data, rather than the data that was restored by the run with the id UNDONE.
 # values: state undone member kept
+#   kept   where that run sets the old data aside
 {% include "host/lib/old_data.sh" %}
 check_old_data "$state" || exit 1
 if [ -e "$kept" ] || [ -e "$kept.empty" ]; then
@@ -7,6 +8,7 @@ if [ -e "$kept" ] || [ -e "$kept.empty" ]; then
     exit 1
 fi
 inode_and_birth=$(stat -c '%i %W' "$member/snap/db" 2>/dev/null) || exit 0
+# The file `staged` lists the inode, birth time, size and path of each restored file.
 if grep -qs "^$inode_and_birth .* \./snap/db\$" "$state/$undone/staged"; then
     echo "$member is what run $undone has restored"
     exit 1

@@ -1,12 +1,15 @@
 # Runs etcd on an empty directory until it has joined the cluster and caught up, then stops it.
 # values: program member [wal] [staged_wal] owner name peer_url peer_address revision others [peer_urls]
 # values: [runs_as] [peer_ca] [peer_cert] [peer_key] flags...
-#   wal          the separate WAL directory, if any. etcd writes to STAGED_WAL first. Given WAL itself, etcd would delete
-#                it with everything set aside there, and fail on a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
-#   owner        `UID:GID MODE LABEL`
+#   program      the etcd binary
+#   wal          the separate WAL directory, if any
+#   staged_wal   where etcd writes its WAL first. If etcd were given WAL itself, it would delete that directory with
+#                the old files in it, and fail on a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
+#   owner        `UID:GID MODE LABEL` of the member directory; LABEL is its SELinux label
 #   runs_as      `UID:GID` of the service
 #   revision     the minimum revision that the member must reach
 #   others       the other members, as words PEER_URL=ADDRESS
+#   flags        further flags for etcd
 #   RUN/joined   marks success; a non-empty RUN/joined.part means that only moving the files into WAL remains
 # The client socket is a file that only root and etcd's user can open.
 {% include "host/lib/act.sh" %}
@@ -15,8 +18,8 @@
 {% include "host/lib/etcd_tools.sh" %}
 {% include "host/lib/as_etcd.sh" %}
 {% include "host/lib/no_etcd_settings.sh" %}
-user=${owner%% *}
-joined=$STATE/$RUN/joined data=${member%/*}
+user=${owner%% *} # UID:GID
+joined=$STATE/$RUN/joined data=${member%/*} # `data` is the parent of MEMBER.
 socket=kr-$RUN:0 # relative, because etcd accepts only HOST:PORT as an address (etcd 3.5, client/pkg/types/urls.go)
 if [ -e "$joined" ]; then exit 0; fi
 refuse_unless_held
@@ -35,17 +38,18 @@ if [ -s "$joined.part" ]; then finish_and_exit; fi
 
 format_members() { # Turns the JSON of /members into `NAME=PEER_URL,` for each peer URL.
     tr '{' '\n' | grep peerURLs | while read -r line; do
-        urls=${line#*'"peerURLs":["'}
-        urls=${urls%%\"]*}
-        member_name=${line#*'"name":"'}
-        member_name=${member_name%%\"*}
-        # Our member has no name in the list until it has started.
+        urls=${line#*'"peerURLs":["'} # the line from the first URL on
+        urls=${urls%%\"]*} # URL","URL
+        member_name=${line#*'"name":"'} # the line from the name on
+        member_name=${member_name%%\"*} # only the name
+        # Our member, recognized by its first URL, has no name in the list until it has started.
         if [ "${urls%%\"*}" = "$peer_url" ]; then member_name=$name; fi
         echo "$urls" | tr -d '"' | tr , '\n' | while read -r url; do printf '%s=%s,' "$member_name" "$url"; done
     done
 }
 initial_cluster() { # Prints the members as listed by the first other member that responds.
     for other in $others; do
+        # OTHER is split into PEER_URL and ADDRESS.
         if fetch GET "${other%=*}/members" "${other##*=}" "$peer_ca" "$peer_cert" "$peer_key" 2>/dev/null |
             format_members | grep .; then
             return 0
@@ -54,8 +58,8 @@ initial_cluster() { # Prints the members as listed by the first other member tha
     return 1
 }
 cluster=$(initial_cluster) || { echo "none of the others lists the members"; exit 1; }
-cluster=${cluster%,}
-case ,$cluster, in
+cluster=${cluster%,} # without the trailing comma
+case ,$cluster, in # With a comma at both ends, one pattern matches an entry at any position.
 *",$name=$peer_url,"*) ;;
 *) echo "the others do not list $name at $peer_url: $cluster"; exit 1 ;;
 esac
@@ -75,7 +79,7 @@ if [ -n "$wal" ]; then
 fi
 as_etcd "$program" "$user" "$runs_as" "$peer_key" || exit 1
 exec 8<"$program" || exit 1
-set -- /proc/self/fd/8 "$@" # etcd's user may not be able to open the run's directory.
+set -- /proc/self/fd/8 "$@" # Run the binary through its descriptor: etcd's user may not reach the run's directory.
 timeout -k 10 6900 $become "$@" & # The timeout stops etcd even if this script is killed.
 joining_pid=$!
 stop_etcd() {
@@ -95,8 +99,8 @@ until [ "$reached" -ge "$revision" ]; do
     response=$(hashkv 0)
     case $response in
     *'"hash":'*)
-        reached=${response#*'"revision":'}
-        reached=${reached%%[!0-9]*}
+        reached=${response#*'"revision":'} # the response from the revision on
+        reached=${reached%%[!0-9]*} # only its digits
         ;;
     esac
 done

@@ -2,7 +2,7 @@
 # values: name peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member [learner]
 # values: [peer_urls]
 #   peer_urls     all of the member's peer URLs, separated by commas, if it has more than PEER_URL
-#   client_url    with the values up to MEMBER: this host's member, which receives the requests
+#   client_url    the URL of this host's etcd, which receives the requests; MEMBER is its `member` directory
 #   learner       not empty to add a learner, which does not vote until promoted, so that the others keep their quorum
 #   RUN/members   marks success: from then on the new member may have started, and must not be removed again
 {% include "host/lib/act.sh" %}
@@ -12,9 +12,10 @@ if [ -e "$marker" ]; then exit 0; fi
 
 list_members() { # Prints ID NAME PEER_URL for every member. NAME is `-` if the member has not started.
     members_json | while read -r line; do
+        # Each variable gets the rest of the line from its value on. The id may be in quotes.
         id=${line#*'"ID":'} id=${id#\"} member_name=${line#*'"name":"'} url=${line#*'"peerURLs":["'}
-        if [ "$member_name" = "$line" ]; then member_name=-; fi
-        echo "${id%%[!0-9]*} ${member_name%%\"*} ${url%%\"*}"
+        if [ "$member_name" = "$line" ]; then member_name=-; fi # Nothing was cut off, so the line has no name.
+        echo "${id%%[!0-9]*} ${member_name%%\"*} ${url%%\"*}" # Cut each value off at its end.
     done
 }
 old_member_ids() { # Prints the ids of the started members that have NAME or PEER_URL.
@@ -26,7 +27,7 @@ old_member_ids() { # Prints the ids of the started members that have NAME or PEE
 is_added() { # Succeeds if an unstarted member has PEER_URL.
     newline='
 '
-    case $members$newline in *" - $peer_url$newline"*) return 0 ;; esac
+    case $members$newline in *" - $peer_url$newline"*) return 0 ;; esac # a line that ends with `- PEER_URL`
     return 1
 }
 remove_member() { # ID

@@ -1,5 +1,5 @@
-# Undoes the files that run UNDONE installed: puts the old files back and deletes the new ones. A new file that has changed
-# since is not deleted, but kept under a name that contains this run's id.
+# Undoes the installation of files by the run with the id UNDONE: puts the old files back and deletes the new ones. If a
+# new file has changed since it was installed, it is kept under a name that contains this run's id.
 # values: undone units...
 {% include "host/lib/act.sh" %}
 {% include "host/lib/put_files.sh" %}
@@ -7,7 +7,7 @@ placed=$STATE/$undone/placed
 [ -e "$placed" ] || exit 0
 if [ -e "$STATE/$undone/finished" ]; then refuse "run $undone is finished: its old files are deleted"; fi
 refuse_if_units_run "$@"
-remove_installed() { # CONTENT PATH
+remove_installed() { # CONTENT_ID PATH: deletes the file, or sets it aside if its content has changed.
     path_exists "$2" || return 0
     if [ "$(content_of "$2")" = "$1" ]; then
         rm -f "$2"
@@ -16,6 +16,7 @@ remove_installed() { # CONTENT PATH
     fi
 }
 tab=$(printf '\t')
+# Go through that run's record of installed paths (see files.sh) in reverse, so that a directory comes after its files.
 tac "$placed" | while IFS=$tab read -r kind content path; do
     saved=$(saved_path "$path" "$undone")
     rm -rf "$saved.part"

@@ -1,4 +1,5 @@
-# Puts back the old data that run UNDONE set aside, and deletes the copy of it. Nothing has started on that copy yet.
+# Renames the old data from KEPT back to MEMBER. The run with the id UNDONE set it aside and left a copy in MEMBER. No
+# etcd has started on that copy, so the copy is deleted.
 # values: member kept undone
 {% include "host/lib/act.sh" %}
 {% include "host/lib/old_data.sh" %}

@@ -1,4 +1,4 @@
-# Tells etcd's pod to delete this member's data and to join the cluster as a new, empty member.
+# Tells Kublr's etcd pod to delete this member's data and to join the cluster as a new, empty member.
 # values: data
 #   RUN/result.before   identifies the pod's previous command-result, so that a new one can be recognized
 # See the vendor's page, "Restoring single etcd instance". The pod knows other commands too; this script writes only one.

@@ -1,4 +1,4 @@
-# Makes the vendor's agent schedule the restore for the next pod start.
+# Makes AGENT, the vendor's binary, schedule the restore of SNAPSHOT for the next start of etcd's pod.
 # values: agent snapshot member data sha256
 # See the vendor's page, "Aided restoration of a snapshot". This is never a dry run: the next pod start destroys the data.
 {% include "host/lib/act.sh" %}
@@ -12,4 +12,4 @@ if [ -e "$data/restore.db" ]; then
     # The file is either not ours or half-written by an interrupted attempt. Keep it.
     mv "$data/restore.db" "$data/restore.db.kr-$RUN-$ATTEMPT"
 fi
-"$agent" etcd restore --file "$snapshot" || exit 1 # The barrier waits until the file is on disk.
+"$agent" etcd restore --file "$snapshot" || exit 1 # The check after this step flushes the file to disk.

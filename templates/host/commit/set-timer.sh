@@ -12,7 +12,7 @@ while [ "$#" -gt 0 ]; do
         printf '%s' "$2" >"$1.part" || exit 1
         chmod 600 "$1.part" || exit 1
         publish "$1" || exit 1
-        case $1 in *.timer) timers="$timers ${1##*/}" ;; esac
+        case $1 in *.timer) timers="$timers ${1##*/}" ;; esac # Collect the timers' unit names.
     fi
     shift 2
 done

@@ -1,7 +1,9 @@
-# Swaps the current data for the old data that run UNDONE kept, with two renames. A separate WAL directory is swapped
-# between the two renames, file by file.
+# Swaps the current data in MEMBER for the old data, with two renames. A separate WAL directory is swapped between the
+# two renames, file by file.
 # values: data member kept aside undone [wal] [kept_wal] [aside_wal]
-#   aside          where the current data goes
+#   undone         the id of the run that is rolled back
+#   kept           where that run set the old data aside; KEPT_WAL has the old WAL
+#   aside          where the current data goes; ASIDE_WAL gets the current WAL
 #   RUN/returned   device, inode, birth time, size and path of every file that was put back, or `none`
 {% include "host/lib/act.sh" %}
 {% include "host/lib/cancel_scheduled_restore.sh" %}

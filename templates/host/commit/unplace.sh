@@ -1,5 +1,8 @@
-# Moves the data that run UNDONE restored back to STAGED, and puts the old data back. Nothing has been started yet.
+# Moves the restored data from MEMBER back to STAGED, and puts the old data back. No etcd has started on the restored
+# data.
 # values: member kept undone staged [wal] [kept_wal] [staged_wal]
+#   undone   the id of the run that restored the data
+#   kept     where that run set the old data aside; KEPT_WAL has the old WAL
 {% include "host/lib/act.sh" %}
 {% include "host/lib/intact.sh" %}
 {% include "host/lib/old_data.sh" %}
@@ -28,7 +31,7 @@ if [ -n "$wal" ]; then # The WAL goes back before the data, because etcd cannot 
         refuse "$kept and the log in $wal are not what was set aside"
     fi
 fi
-for aside in "$kept" "$kept.empty"; do
+for aside in "$kept" "$kept.empty"; do # KEPT.empty is an old member directory that had no files.
     [ -e "$aside" ] || continue
     if [ -e "$member" ]; then refuse "both $member and $aside exist"; fi
     rename "$aside" "$member" || exit 1

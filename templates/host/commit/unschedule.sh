@@ -1,5 +1,7 @@
-# Renames the restore.db that run UNDONE scheduled. Nothing else in the volume is touched.
+# Cancels the restore that was scheduled by the run with the id UNDONE, by renaming DATA/restore.db. Nothing else in the
+# volume is touched.
 # values: data member kept undone schedules
+#   kept        where that run sets the old data aside
 #   schedules   the directory of the step in which that run schedules the restore
 {% include "host/lib/act.sh" %}
 {% include "host/lib/cancel_scheduled_restore.sh" %}

@@ -1,8 +1,8 @@
 # Exits 0 if nothing uses this member's data or addresses, and no control plane process is alive.
 # values: [member] [data] sockets units...
-#   member    empty if the host has none
+#   member    etcd's `member` directory; empty if the host has no member
 #   data      the data volume, if nothing else stops the containers that mount it
-#   sockets   a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
+#   sockets   the sockets that must be closed, as a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
 # A unit's state proves little, because containers may outlive their runtime. So this also checks etcd's lock on its
 # database, listening sockets, and processes.
 {% include "host/lib/control_plane_stopped.sh" %}

@@ -1,17 +1,17 @@
-# Delays the leader, so that it stops last.
+# If this member is the leader, waits until the other members have stopped, so that it stops last.
 # values: port seconds late late_seconds client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   port           the peer port
 #   seconds        the maximum wait
-#   late           the prefix of the markers of late masters
+#   late           the name prefix of the step directories that mark a master as late: the run continues without it
 #   late_seconds   the maximum wait if a master is late: nobody stops its member, which may keep the quorum alive
-# A stopping leader offers leadership to its longest-connected peer, and waits 5 s plus two election timeouts for a response
-# (etcd 3.5, server/etcdserver/server.go, TransferLeadership). If that peer is stopping too, the time is wasted. A leader
-# without connected peers makes no offer. So this waits until the peers have disconnected, for at most slightly longer than
-# the wasted time. A frozen peer never disconnects, but a leader without a quorum steps down within two election timeouts
-# (raft, CheckQuorum).
+# A stopping leader offers leadership to its longest-connected peer, and waits 5 s plus two election timeouts for a
+# response (etcd 3.5, server/etcdserver/server.go, TransferLeadership). If that peer is stopping too, the time is
+# wasted. A leader without connected peers makes no offer, so this script waits until the peers have disconnected.
+# SECONDS is only slightly longer than the time that the offer would waste. A frozen peer never disconnects, but a
+# leader without a quorum steps down within two election timeouts (raft, CheckQuorum).
 {% include "host/lib/query_client.sh" %}
 fetch_s=2
-status_field() { # NAME
+status_field() { # NAME: prints the value of "NAME":"VALUE" in the JSON in `status`.
     case $status in
     *"\"$1\":\""*)
         value=${status#*"\"$1\":\""}
@@ -25,7 +25,8 @@ is_leader() {
     [ -n "$leader" ] && [ "$leader" = "$(status_field member_id)" ]
 }
 is_leader || exit 0
-connected="^ *[0-9]+: [0-9A-F]+:$(printf '%04X' "$port") [0-9A-F]+:[0-9A-F]+ 01 " # at any address of this host
+# an established (01) connection to PORT in /proc/net/tcp, at any address of this host
+connected="^ *[0-9]+: [0-9A-F]+:$(printf '%04X' "$port") [0-9A-F]+:[0-9A-F]+ 01 "
 for marker in "$STATE/$RUN/steps/$late"*; do
     if [ -e "$marker" ]; then seconds=$late_seconds; fi
 done

@@ -1,7 +1,7 @@
 # Waits until no etcd has this member's database open, and kills an etcd that hangs.
 # values: member seconds [ender] [data]
 #   seconds   the delay before the second SIGTERM, and from then until SIGKILL; at least the pod's grace period
-#   ender     the unit that sends the first SIGTERM
+#   ender     the systemd unit that is expected to send the first SIGTERM, such as kubelet
 #   data      the data volume, if nothing else stops the containers that mount it
 {% include "host/lib/stop_processes.sh" %}
 {% include "host/lib/data_containers.sh" %}

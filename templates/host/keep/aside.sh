@@ -1,6 +1,7 @@
-# Sets the old data aside with a rename. A separate WAL follows, file by file.
+# Sets the old data aside by renaming MEMBER to KEPT. A separate WAL then moves from WAL to KEPT_WAL, file by file.
 # values: member kept [wal] [kept_wal] [staged] [staged_wal]
-#   staged           is on the data's disk, and STAGED_WAL on the WAL's disk; if one is missing, its disk is unmounted
+#   staged           the restored data, on MEMBER's disk; if it is missing, that disk is unmounted
+#   staged_wal       the restored WAL, which shows in the same way whether the WAL's disk is mounted
 #   RUN/kept         device, inode, birth time, size and path of every old file; a restored member must not use these
 #   RUN/kept.inode   the inode of the old member directory, until RUN/kept exists
 #   RUN/kept.stats   inode, size, modification time and path of every old file; an undo requires them to be unchanged

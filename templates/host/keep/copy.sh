@@ -1,11 +1,11 @@
-# Sets the old data aside with one rename, and leaves a copy in its place, because the vendor does not document whether its
-# restore needs to find old data.
+# Sets the old data aside by renaming MEMBER to KEPT, and leaves a copy in MEMBER. The vendor does not document whether
+# its restore needs to find old data there.
 # values: member kept
 #   RUN/kept        device, inode, birth time, size and path of every file of the copy; a restored member must not use these
 #   RUN/kept.inode  the inode of the old member directory, until RUN/kept exists
 #   RUN/kept.sums   the sha256 of every old file
 #   KEPT.part       the copy until it is complete; afterwards, on a host without birth times, hard links to its files
-# Nothing needs to be verified or flushed: the kept files are the originals, and the copy will be discarded.
+# The copy need not be verified or flushed: the files in KEPT are the originals, and the copy will be discarded.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/files.sh" %}
 {% include "host/lib/set_member_aside.sh" %}
@@ -45,7 +45,7 @@ wait
 # Without birth times (coreutils before 8.31, BusyBox), a restored file that reuses the inode number of a deleted file
 # looks like the old file. Hard links keep the numbers in use; start/disarm.sh frees the space.
 case $(stat -c %W "$member") in
-[1-9]*) ;;
+[1-9]*) ;; # The host reports birth times.
 *)
     rm -rf "$kept.part" || exit 1
     cp -al "$member" "$kept.part" || exit 1

@@ -1,4 +1,4 @@
-# Exits 0 if the old data has been set aside completely, or if there was none.
+# Exits 0 if the old data has been moved to KEPT completely, or if there was none.
 # values: state run kept
 list=$state/$run/kept
 [ -e "$list" ] || { echo "the old data is not kept yet"; exit 1; }

@@ -1,4 +1,4 @@
-# Exits 0 if no file of the kept data has changed. An undo uses this probe; the keep phase uses is_set_aside.sh.
+# Exits 0 if no file of the old data has changed since it was set aside in KEPT. An undo runs this check.
 # values: state run kept [kept_wal]
 {% include "host/lib/intact.sh" %}
 [ -d "$kept" ] || { echo "$kept is gone"; exit 1; }

@@ -1,16 +1,18 @@
-# Shared by actions: the guards that run before etcd's data is touched, and atomic writes to the run's directory.
+# Shared by the scripts that change a host: guards that run before etcd's data is touched, and atomic writes.
 refuse() {
     echo "refused: $*"
     exit 3
 }
 {% include "host/lib/rename.sh" %}
-refuse_unless_held() { # [UNDONE]: the hold must belong to this run, or to the run that it undoes.
+# refuse_unless_held [UNDONE]: refuses unless this run, or the run UNDONE that it undoes, has written the hold file.
+# That file keeps the host's units stopped.
+refuse_unless_held() {
     case $(cat "$STATE/hold" 2>/dev/null) in
     "$RUN" | "${1:-$RUN}") ;;
     *) refuse "this host is not held" ;;
     esac
 }
-refuse_if_etcd_runs() { # MEMBER. A running etcd locks its database.
+refuse_if_etcd_runs() { # MEMBER: refuses if its database is locked, as a running etcd does.
     [ -e "$1/snap/db" ] || return 0 # flock would create the file.
     flock -n "$1/snap/db" true || refuse "an etcd runs on $1"
 }

@@ -1,5 +1,5 @@
 # Queries the API server on this host as the user of a kubeconfig. Needs the variables port, address, kubeconfig and
-# folder. The last is a private directory for the client's key, which prepare_login creates and the caller removes.
+# folder. `folder` is a private directory for the client's key. prepare_login creates it, and the caller removes it.
 {% include "host/lib/kubeconfig.sh" %}
 extract_file() { # NAME: writes that file from the kubeconfig to the private directory. Fails if it is empty.
     kubeconfig_file "$1" >"$folder/$1"
@@ -27,9 +27,10 @@ api_request() { # PATH [CURL_OPTION...]: prints the response.
     shift
     # The server's certificate is valid for the name in the kubeconfig, but the connection goes to this host.
     read -r server <"$folder/server"
-    server=${server#*://}
+    server=${server#*://} # HOST[:PORT][/PATH]
+    # only HOST; an IPv6 address keeps its brackets
     case $server in \[*) server=${server%%]*}] ;; *) server=${server%%[:/]*} ;; esac
-    case $address in *:*) target=[$address] ;; *) target=$address ;; esac # IPv6
+    case $address in *:*) target=[$address] ;; *) target=$address ;; esac # An IPv6 address needs brackets.
     set -- --silent --globoff --noproxy '*' --user-agent orchestrator --max-time 10 --config "$folder/curl" "$@" \
         "https://$server:$port$path"
     curl -q --connect-to "::$target:$port" "$@"
@@ -41,7 +42,7 @@ api_request() { # PATH [CURL_OPTION...]: prints the response.
 # may get only a few objects.
 list_by_name() { api_request "$1?fieldSelector=metadata.name%3D$2"; }
 is_tls_error() { # CURL_EXIT_CODE
-    case $1 in 35 | 58 | 59 | 60 | 77) return 0 ;; esac
+    case $1 in 35 | 58 | 59 | 60 | 77) return 0 ;; esac # TLS handshake, certificate and CA errors; see curl(1)
     return 1
 }
 log_in() { # PRIVATE: succeeds if api_request can be used. The client's key stays below PRIVATE until the script exits.

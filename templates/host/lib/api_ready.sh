@@ -1,8 +1,8 @@
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
 # await_api SECONDS ADDRESS...: succeeds if the API server on this host is ready in time, and prints its last response.
-# If /readyz requires a login and this host has none that works, "Unauthorized" counts as ready; the proof then reports the
-# server as not checked. Polls slowly, because a starting API server needs the CPU.
+# If /readyz requires a login and this host has no working login, "Unauthorized" counts as ready. The final verification
+# then reports the server as not checked. Polls slowly, because a starting API server needs the CPU.
 await_api() (
     deadline=$(($(date +%s) + $1))
     shift
@@ -16,6 +16,7 @@ await_api() (
         code=$?
         case $response in
         *'"Unauthorized"'*) ;; # A rejected login says nothing about readiness.
+        # Drop the passing checks, marked [+].
         *) is_tls_error "$code" || ready=$(printf %s "$response" | sed '/^\[+\]/d') ;;
         esac
     fi

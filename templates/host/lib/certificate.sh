@@ -6,6 +6,8 @@ certificate() (
     details=$(echo "$text" | openssl x509 -noout -enddate -checkend 2592000 -text 2>/dev/null) || state=soon
     case $details in
     *notAfter=*)
+        # `expiry` is the text from the date on; only its first line is printed. `names` is the line with the
+        # alternative names.
         expiry=${details#*notAfter=} names=$(echo "$details" | sed -n '/Subject Alternative Name/{n;p;}')
         if [ "$state" = soon ]; then
             echo "$text" | openssl x509 -noout -checkend 0 >/dev/null 2>&1 || state=expired

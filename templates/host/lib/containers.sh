@@ -1,6 +1,7 @@
-# control_plane_in_containers: prints PID START NAME for the first process of each running control plane container. It asks
-# the runtimes, so the binary may have any name. A runtime that is down is not queried, because its socket would start it.
-# Docker's own containerd has a different socket. A hung runtime can hide only a binary with an unusual name.
+# control_plane_in_containers: prints PID START_TIME NAME for the first process of each running control plane container.
+# It asks the container runtimes, so it finds a component even if the binary has an unusual name. Only such a binary can
+# be missed if a runtime hangs. A runtime that is down is not queried, because using its socket would start it. The
+# containerd that Docker starts for itself has a different socket, and is not queried.
 control_plane_in_containers() {
     for component in kube-apiserver kube-controller-manager kube-scheduler; do
         container_pids "$component" | while read -r pid; do
@@ -8,7 +9,7 @@ control_plane_in_containers() {
         done
     done
 }
-container_pids() { # NAME [TIMEOUT_S]
+container_pids() { # NAME [TIMEOUT_S]: prints the first process of each running kube-system container with that name.
     timeout_s=${2:-5}
     if runtime_is_up dockerd docker /run/docker.sock; then
         timeout "$timeout_s" docker ps -q --filter "name=^/?k8s_${1}_[^_]*_kube-system_" 2>/dev/null | while read -r id; do
@@ -28,7 +29,7 @@ container_pids() { # NAME [TIMEOUT_S]
         cri="timeout $timeout_s crictl -r unix:///run/crio/crio.sock"
         $cri ps -q --state Running --name "^$1\$" --label io.kubernetes.pod.namespace=kube-system 2>/dev/null | while read -r id; do
             $cri inspect "$id" 2>/dev/null | while read -r name pid; do
-                if [ "$name" = '"pid":' ]; then echo "${pid%,}"; fi
+                if [ "$name" = '"pid":' ]; then echo "${pid%,}"; fi # the number without the JSON comma
             done
         done
     fi

@@ -1,4 +1,6 @@
-# Copies an etcd binary to COPY, and checks that it runs here. In an image, the first of NAMES that exists is used.
+# Copies an etcd binary to COPY, and checks that it runs here and, if VERSION is set, has that version. PLACE says where
+# the binary is: at PATH on the `host`, at PATH in etcd's `running` container, or in the `image` named PATH. In an
+# image, the first of the binaries NAMES that exists is used.
 # A running container is read through /proc, because its image may have neither a shell nor `cp`.
 # Needs etcd_tools.sh. OPTION is the command-line option with which the operator can supply the binary instead.
 rm -rf "$copy.part" "$copy.image"

@@ -1,3 +1,4 @@
+# Copies SOURCE to PATH. The copy appears only if it has the expected SHA256.
 {% include "host/lib/sha256.sh" %}
 umask 077
 rm -f "$path.part.copy"

@@ -7,6 +7,7 @@ data_containers() {
     done
 }
 has_mounted() { # PID DIRECTORY
+    # The fifth field is the mount point, as the process sees it.
     cut -d ' ' -f 5 "/proc/$1/mountinfo" 2>/dev/null | {
         while read -r point; do
             if [ "/proc/$1/root$point" -ef "$2" ]; then exit 0; fi

@@ -5,19 +5,20 @@ encryption_facts() {
     encryption_keys "$1" | fact encryption_keys
     encryption_rules "$1" | fact encryption_rules
 }
-# encryption_rules FILE: prints a line for each list, resource, provider, key name and key, in file order. A key is
-# replaced by the start of its sha256, which shows whether two hosts have the same key.
+# encryption_rules FILE: prints the configuration in file order, as lines `resources`, `resource NAME`, `providers`,
+# `provider TYPE`, `name KEY_NAME` and `secret HASH`. HASH is the start of the key's sha256, which shows whether two
+# hosts have the same key.
 encryption_rules() {
     section=
     # Flatten YAML or JSON to one `word: value` per line, without comments, brackets or quotes.
     { sed 's/#.*//; s/[][{}]/,/g' "$1" && echo; } | tr -d "\"'\r\\\\" | tr ',\t' '\n ' | sed 's/^[ -]*//; s/:/: /' |
         while read -r word value _; do
             case $word in
-            resources: | providers:) section=$word; echo "${word%:}" ;;
+            resources: | providers:) section=$word; echo "${word%:}" ;; # the word without its colon
             aescbc: | aesgcm: | secretbox: | kms: | identity:) echo "provider ${word%:}" ;;
             name:) echo "name $value" ;;
             secret:) echo "secret $(echo "$value" | sha256sum | cut -c 1-12)" ;;
-            '' | *[!a-z0-9.*-]*) ;;
+            '' | *[!a-z0-9.*-]*) ;; # not a resource name
             *) if [ "$section" = resources: ]; then echo "resource $word"; fi ;;
             esac
         done

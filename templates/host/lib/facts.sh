@@ -1,4 +1,5 @@
-# A fact is a named value between two lines that start with a random mark, which no existing text can contain.
+# Prints facts, which are the named values that a script reports to the laptop. A fact's value stands between a line
+# `MARK NAME` and the next line that starts with MARK. MARK is random, so no existing text can contain it.
 export LC_ALL=C
 read -r mark </proc/sys/kernel/random/uuid
 begin_fact() { # NAME: all output until the next begin_fact or end_fact is the value of NAME.

@@ -9,5 +9,7 @@ fatal_log_line() {
             timeout 5 docker logs --since "$since" --tail 200 "$id" 2>&1
         done
         timeout 5 journalctl -q -o cat -u "$1*" --since "@$since" -n 200
+    # The pattern matches etcd's JSON log, a Go panic, etcd's older text log (` C | `) and a Kubernetes component's last
+    # error.
     } 2>/dev/null | grep -aE '"level\\?":\\?"(fatal|panic)|(^| )panic: | C \| |command failed\\?" err=' | tail -n 1 | cut -c 1-1000
 }

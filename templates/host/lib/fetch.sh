@@ -1,15 +1,15 @@
-fetch_s=8 # the timeout of a request
+fetch_s=8 # the timeout of a request, in seconds; callers may change it
 # fetch METHOD URL ADDRESS CA CERT KEY [BODY]: sends a request to the server at ADDRESS, whose certificate must match the
 # name in URL, and prints the status line, headers and body. The host makes the request, with curl or else with openssl,
 # because a key never leaves its host. Exits 28 on a timeout, as curl does.
 fetch() (
     method=$1 url=$2 address=$3 ca=$4 cert=$5 key=$6 body=${7-}
-    rest=${url#*://}
-    host=${rest%%/*}
-    path=/${rest#*/}
-    port=${host##*:}
-    host=${host%:*}
-    case $address in *:*) address=[$address] ;; esac # IPv6
+    rest=${url#*://} # HOST:PORT/PATH
+    host=${rest%%/*} # HOST:PORT
+    path=/${rest#*/} # /PATH
+    port=${host##*:} # PORT
+    host=${host%:*} # HOST
+    case $address in *:*) address=[$address] ;; esac # An IPv6 address needs brackets.
     if command -v curl >/dev/null; then
         case $url in
         https:*) set -- --connect-to "$host:$port:$address:$port" --no-alpn --cacert "$ca" --cert "$cert" --key "$key" "$url" ;;
@@ -20,9 +20,10 @@ fetch() (
         code=$?
         [ "$code" = 2 ] || exit "$code" # 2 is an unknown option: --connect-to needs curl 7.49, and Red Hat 7 has 7.29.
     fi
+    # Without a usable curl, use openssl. First choose how it verifies the server's certificate.
     case $host in
-    \[*) host=${host#?}; set -- -verify_ip "${host%?}" ;; # an IPv6 address in brackets
-    *[!0-9.]*) set -- -servername "$host" -verify_hostname "$host" ;;
+    \[*) host=${host#?}; set -- -verify_ip "${host%?}" ;; # an IPv6 address; both brackets are cut off
+    *[!0-9.]*) set -- -servername "$host" -verify_hostname "$host" ;; # a host name
     *) set -- -verify_ip "$host" ;; # only digits and dots: an address
     esac
     printf '%s %s HTTP/1.0\r\nHost: %s\r\nContent-Length: %s\r\n\r\n%s' \
@@ -42,7 +43,7 @@ print_response() {
         if [ "$line" = timed-out ]; then return 28; fi
         printf '%s\n' "$line"
         case $line in
-        [Cc]ontent-[Ll]ength:*) length=${line#*:} length=${length%?} ;;
+        [Cc]ontent-[Ll]ength:*) length=${line#*:} length=${length%?} ;; # the value without the carriage return
         ?) break ;; # a carriage return alone ends the headers
         esac
     done

@@ -1,6 +1,7 @@
 {% include "host/lib/etcd_tools.sh" %}
-# find_server DIRECTORY MEMBER: sets `server`, `tool` and `version`. Uses the etcd that the laptop uploaded to DIRECTORY, or
-# else the etcd that has MEMBER open, or else an installed one. Exits the script with a message if there is none.
+# find_server DIRECTORY MEMBER: sets `server` to an etcd binary, `version` to its version, and `tool` to its restore
+# tool. Uses the etcd that the laptop uploaded to DIRECTORY, or else the etcd that has MEMBER open, or else an installed
+# one. Exits the script with a message if there is none.
 find_server() {
     if [ -e "$1/etcd" ]; then
         if has_server "$1"; then return 0; fi
@@ -9,6 +10,7 @@ find_server() {
     fi
     if pid=$(etcd_pid "$2"); then exe=$(readlink "/proc/$pid/exe"); fi
     installed=$(command -v etcd)
+    # The directories of the running etcd's binary and of the installed one come first, if those exist.
     for directory in ${exe:+"/proc/$pid/root${exe%/*}"} ${installed:+"${installed%/*}"} /usr/local/bin /opt/bin; do
         if has_server "$directory"; then return 0; fi
     done

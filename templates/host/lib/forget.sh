@@ -1,7 +1,7 @@
 # Identifies running processes, and cleans up after an interrupted transfer between hosts.
 start_time() { # PID: prints its start time in clock ticks since boot. Fails if the process is gone or a zombie.
     { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
-    set -- ${stat##*) }
+    set -- ${stat##*) } # the fields after `PID (NAME)`; the first is the state, and the 20th the start time
     [ "$1" != Z ] && echo "${20}"
 }
 
@@ -23,6 +23,7 @@ stop_receiver() { # FILE: kills the process that FILE identifies, which could ot
 # clean_up_relay STATE RUN: deletes what a transfer left here when its laptop disappeared; see relay.sh. The writers are
 # stopped first, because they may have filled the disk that holds authorized_keys.
 clean_up_relay() {
+    # These files identify the receiving and the sending process.
     for identity in "$1/$2"/relay.*/reader "$1/$2"/relay.*/hop; do stop_receiver "$identity"; done
     rm -rf "$1/$2"/relay.*-* "/run/orchestrator-$2".*-*
     if [ -e "$1/$2/relay.keys" ]; then
@@ -31,16 +32,19 @@ clean_up_relay() {
     fi
 }
 
-# run_as_user LOGIN SCRIPT. Root never writes in a user's directory, because the user could plant a symbolic link there.
+# run_as_user LOGIN SCRIPT: runs SCRIPT as that user. Root never writes in a user's directory, because the user could
+# plant a symbolic link there.
 run_as_user() {
     if [ "$1" = "$(id -un)" ]; then sh -c "$2"; else su -s /bin/sh -c "$2" "$1"; fi
 }
 
 revoke_key() ( # RUN[.TRY] LOGIN AUTHORIZED_KEYS: removes the lines of that run or try, and changes no other byte.
+    # `ours` matches the mark at the end of our lines: ` orchestrator-RUN` and any suffixes.
     export run="$1" keys="$3" ours=" orchestrator-$1\\(\\.[a-z0-9.-]*\\)*\$"
     run_as_user "$2" "$remove_key_script"
 )
-# For the suffixes of the mark, see add_key_script in relay.sh.
+# The mark's suffixes tell what else to undo: the transfer created the directory (.folder), created the file (.file), or
+# added a missing final newline (.open). See add_key_script in relay.sh.
 remove_key_script='
 give_up() { rm -f "$new"; echo "cannot rewrite $real: it is unchanged" >&2; exit 1; }
 [ -e "$keys" ] || exit 0

@@ -1,7 +1,8 @@
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/is_trusted.sh" %}
 {% include "host/lib/run_facts.sh" %}
-# host_facts UNIT...: reports the facts that do not depend on how etcd runs, including those about STATE and HOSTS.
+# host_facts UNIT...: reports the facts that do not depend on how etcd runs. These include facts about STATE, this
+# tool's directory on the host, and HOSTS, the hosts file.
 host_facts() {
     begin_fact clock_first && date +%s.%N
     begin_fact missing_tools
@@ -15,6 +16,8 @@ host_facts() {
     grep -hs '^KillUserProcesses=' /etc/systemd/logind.conf /etc/systemd/logind.conf.d/*.conf /etc/elogind/logind.conf
     begin_fact hostname && read -r name </proc/sys/kernel/hostname && echo "$name"
     # Print only local addresses: with IPVS each Service has six lines here, and the Main table repeats the Local table.
+    # The sed script deletes the Main table, and prints each `32 host LOCAL` line with the address on the line before
+    # it.
     begin_fact fib_trie && sed -n '/^Main:/,/^[A-Z]/d; s/^ */ /; /32 host LOCAL/{x;p;x;p;}; h' /proc/net/fib_trie 2>/dev/null
     begin_fact if_inet6 && cat /proc/net/if_inet6 2>/dev/null
     # Print only default routes and routes without a gateway: there may be one more route for each Node.
@@ -37,14 +40,17 @@ host_facts() {
     begin_fact open_to_state && untrusted_directories "$state"
     begin_fact state_options
     while read -r _ mount_point _ options _; do
+        # The last word of df's output is the mount point.
         if [ "$mount_point" = "${disk##* }" ]; then echo "$options"; fi
     done </proc/self/mounts
     end_fact
     if [ -e "$hosts" ]; then fact hosts <"$hosts"; fi
+    # Print each listening (state 0A) port, converted from hex.
     grep -hE '^ *[0-9]+: [0-9A-F]+:[0-9A-F]+ [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null |
         while read -r _ local _; do echo "$((0x${local##*:}))"; done | sort -un | fact listens
     run_facts "$state"
-    # A plan is one line of JSON with sorted keys. Its embedded scripts cannot match, because their quotes are escaped.
+    # Print the revision to which each saved plan bumps etcd. A plan is one line of JSON with sorted keys. Its embedded
+    # scripts cannot match, because their quotes are escaped.
     grep -ohs '"bump":{[^}]*}' "$state"/*/plan.json | sed 's/.*"revision":\([0-9]*\).*/\1/' | fact bumped_to
     begin_fact clock_last && date +%s.%N
     end_fact
@@ -53,7 +59,7 @@ host_facts() {
 # failing lookup would only cost time.
 peer_names() {
     grep -v -e --service-account-issuer -e --oidc- | grep -o 'https\{0,1\}://[^:/", ]*' |
-        while read -r url; do echo "${url#*//}"; done | sort -u |
+        while read -r url; do echo "${url#*//}"; done | sort -u | # the host name without the scheme
         { # Resolve in parallel: if no name server responds, each lookup runs into its timeout.
             while read -r name; do
                 timeout 5 getent ahosts "$name" 2>/dev/null | while read -r address _; do echo "$name $address"; done | sort -u &

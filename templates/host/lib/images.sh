@@ -1,10 +1,11 @@
 # Looks up images in this host's container runtimes.
 
-# find_images HUNG: must be called first. It skips runtimes that are down, because a query would start them, and those in
-# HUNG, because every query would wait. If RUNTIME names the runtime that kubelet uses, the others are ignored.
+# find_images HUNG: chooses the runtimes that has_image queries, and must be called first. It skips runtimes that are
+# down, because a query would start them. It also skips those listed in HUNG, because every query would time out. If
+# RUNTIME names the runtime that kubelet uses, the others are ignored.
 find_images() {
     runtimes='' hung_runtimes=$1
-    set -- docker containerd crio
+    set -- docker containerd crio # In the loop, $1 is the runtime that `state` belongs to.
     for state in $(systemctl is-active docker.service containerd.service crio.service 2>/dev/null); do
         if [ "$state" = active ] && [ "${runtime:-$1}" = "$1" ]; then
             case $hung_runtimes in *"$1"*) ;; *) runtimes="$runtimes $1" ;; esac
@@ -35,7 +36,7 @@ containerd_has_image() {
     newline='
 '
     for name; do
-        case $newline$images$newline in *"$newline$name$newline"*) return 0 ;; esac
+        case $newline$images$newline in *"$newline$name$newline"*) return 0 ;; esac # NAME is a whole line of the list.
     done
     return 1
 }

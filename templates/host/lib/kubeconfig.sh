@@ -2,9 +2,9 @@
 kubeconfig_value() { # NAME: prints each value of that key on its own line.
     sed -n "s/^[ -]*$1:[[:space:]]*//p" "$kubeconfig" | tr -d "\"'\r"
 }
-referenced_file() { # NAME: prints the file whose path is the value of that key, relative to the kubeconfig.
+referenced_file() { # NAME: prints the content of the file whose path is the value of that key.
     path=$(kubeconfig_value "$1")
-    case $path in '' | /*) ;; *) path=${kubeconfig%/*}/$path ;; esac
+    case $path in '' | /*) ;; *) path=${kubeconfig%/*}/$path ;; esac # A relative path starts at the kubeconfig.
     cat -- "$path" 2>/dev/null
 }
 kubeconfig_file() { # NAME: prints a file that the kubeconfig embeds in base64, or refers to.

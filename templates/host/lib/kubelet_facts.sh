@@ -22,12 +22,13 @@ kubelet_facts() {
 kubelet_settings() {
     # shellcheck disable=SC2013 # these paths contain no spaces
     for comm in $(grep -lsx kubelet /proc/[0-9]*/comm); do
-        if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then
+        if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then # Compare /proc/PID/ns/net with our own.
             tr '\0' ' ' 2>/dev/null <"${comm%/comm}/cmdline" && return
         fi
     done
     unit_text=$(systemctl show --property=ExecStart,Environment,EnvironmentFiles -- "$1" 2>/dev/null)
     echo "$unit_text"
+    # Print each environment file without its comments.
     echo "$unit_text" | sed -n 's/^EnvironmentFiles*=\([^ ]*\).*/\1/p' | while read -r file; do
         grep -sv '^ *#' "$file"
     done
@@ -35,7 +36,9 @@ kubelet_settings() {
 kubelet_flag() { # NAME: prints the flag's last value. Fails if it is missing or refers to a variable.
     echo "$settings" | grep -oE -e "--$1[= ][^ \"';]+" | tail -n 1 | sed "s/^--$1.//" | grep -vF '$'
 }
-kubelet_endpoint() { # A flag overrides the configuration file. `docker` means dockershim, up to Kubernetes 1.23.
+# kubelet_endpoint: prints the runtime endpoint, from a flag or else from the configuration file. `docker` means
+# dockershim, up to Kubernetes 1.23.
+kubelet_endpoint() {
     if [ "$(kubelet_flag container-runtime)" = docker ]; then
         echo docker
     elif ! kubelet_flag container-runtime-endpoint; then
@@ -47,7 +50,9 @@ kubelet_setting() { # KEY: prints the last value in the configuration file and i
     cat "$(kubelet_flag config)" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed 's/#.*//' | tr -d "\"'\r" |
         grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | tail -n 1 | sed 's/^[^:]*: *//'
 }
-pod_path_fact() { # Reports only if kubelet is known to read a directory other than MANIFESTS, or none at all.
+# pod_path_fact: reports kubelet's static pod directory, but only if it is known to be unset or to differ from
+# MANIFESTS.
+pod_path_fact() {
     [ -n "$manifests" ] || return 0
     pod_path=$(kubelet_flag pod-manifest-path) || pod_path=$(kubelet_setting staticPodPath)
     kubelet_config=$(kubelet_flag config)
@@ -57,7 +62,7 @@ pod_path_fact() { # Reports only if kubelet is known to read a directory other t
         if echo "$settings" | grep -q pod-manifest-path; then return 0; fi
         ;;
     /*) ;;
-    *) pod_path=${kubelet_config%/*}/$pod_path ;;
+    *) pod_path=${kubelet_config%/*}/$pod_path ;; # A relative path starts at the configuration file.
     esac
     if [ "${pod_path%/}" != "$manifests" ] && ! [ "$pod_path" -ef "$manifests" ]; then
         echo "$pod_path" | fact kubelet_pod_path

@@ -1,5 +1,5 @@
 # Reads and changes the member list through this host's member: with etcd's gateway, or with etcdctl if the gateway is off.
-# Needs the variables of query_client, and MEMBER, the directory of this host's member.
+# Needs the variables of query_client, and MEMBER, the `member` directory of this host's etcd.
 {% include "host/lib/query_client.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
 gateway() { # VERB BODY: prints the response to a member request, or nothing if the gateway is off.
@@ -8,7 +8,7 @@ gateway() { # VERB BODY: prints the response to a member request, or nothing if 
 run_etcdctl() {
     ETCDCTL_API=3 "$etcdctl" --endpoints "$client_url" ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"} "$@" 2>&1
 }
-etcdctl=
+etcdctl= # stays empty if the gateway works
 case $(gateway list '{}') in
 *'"members"'*) ;;
 *)

@@ -7,7 +7,7 @@ is_copy() { [ -f "$1" ] && [ -f "$2" ] && [ ! "$1" -ef "$2" ] && [ "$(sha256sum 
 move_manifests() {
     from=$1 to=$2
     shift 2
-    disks=$(stat -c %d "$from/." "$to/." 2>/dev/null | uniq | wc -l)
+    disks=$(stat -c %d "$from/." "$to/." 2>/dev/null | uniq | wc -l) # 1 if both directories are on the same disk
     for file; do
         part=$to/.kr.$file
         if ! exists "$from/$file" && ! exists "$part"; then continue; fi

@@ -1,9 +1,10 @@
+# Moves the manifests in "$@" from kubelet's directory MANIFESTS to ASIDE, so that kubelet stops their pods.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/move_manifests.sh" %}
 refuse_unless_held
 mkdir -p -m 700 "$aside" || exit 1
 sync "${aside%/*}" || exit 1
-# An abandoned run may have left manifests in its own directory. Collect them in ASIDE too.
+# An abandoned run may have left manifests in its own directory, MANIFESTS.kr-RUN. Collect them in ASIDE too.
 for file; do
     for abandoned in "$manifests".kr-*/"$file"; do
         if exists "$manifests/$file" && ! is_copy "$abandoned" "$manifests/$file"; then continue; fi

@@ -7,7 +7,7 @@
 #   certificate PATH   the certificate must be valid, if it exists
 #   kubeconfig PATH    its client certificate, embedded or referenced, must be valid
 #   image NAME FULL    a container runtime must have the image under one of these names
-#   login PATH         a kubeconfig that may allow a login to the API server; the first one that does is enough
+#   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
 needs_facts() {
     echo "$needs" | missing_needs | fact missing_needs
     if command -v openssl >/dev/null; then

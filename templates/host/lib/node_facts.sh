@@ -28,8 +28,9 @@ print_if_hung() {
     timeout 7 "$@" >/dev/null 2>&1
     case $? in 124 | 143) echo "$name" ;; esac # the exit codes of GNU's and BusyBox's timeout
 }
-# In containerd, Kubernetes' containers are in the namespace k8s.io; Docker's own containerd uses a different one. In
-# Docker, their names start with k8s_.
+# The next two functions print the runtimes that run pods, and those that have pods on disk. In containerd, Kubernetes'
+# containers are in the namespace k8s.io; Docker's own containerd uses a different one. In Docker, their names start
+# with k8s_.
 runtimes_with_running_pods() {
     set -- /run/containerd/io.containerd.runtime.*/k8s.io/*
     if [ -e "$1" ]; then echo containerd; fi

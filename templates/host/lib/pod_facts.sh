@@ -1,5 +1,6 @@
-# static_pod_facts: reports the manifests in MANIFESTS, and those that an unfinished run has moved away. kubelet runs every
-# file, or link to a file, whose name does not start with a dot. The first line of each fact is the path.
+# static_pod_facts: reports the manifests in MANIFESTS, and those that an unfinished restore has moved to
+# MANIFESTS.kr-RUN. kubelet runs every file, or link to a file, whose name does not start with a dot. The first line of
+# each fact is the path.
 static_pod_facts() {
     number=0 unread=
     for file in "$manifests"/* "$manifests".kr-*/*; do
@@ -27,22 +28,24 @@ pod_configs() {
         fi
     done
 }
-# mounted_files MANIFEST: prints the files that the manifest may refer to: each of its paths that is a file, and each file
-# found by appending a suffix of one of its paths to one of its directories.
+# mounted_files MANIFEST: prints the files on this host that the manifest may refer to. A path in a container is a mount
+# point followed by a remainder. So besides each path in the manifest, this tries every trailing part of each path below
+# every directory that the manifest mentions.
 mounted_files() {
     paths=$(grep -oE '/[A-Za-z0-9_./@+-]+' "$1" | sort -u | head -n 100)
     for directory in $paths; do
         if [ -f "$directory" ]; then echo "$directory"; fi
         [ -d "$directory" ] || continue
         for rest in $paths; do
-            while [ "$rest" != "${rest#*/}" ]; do
-                rest=${rest#*/}
+            while [ "$rest" != "${rest#*/}" ]; do # while `rest` contains a slash
+                rest=${rest#*/} # Drop its first component.
                 if [ -f "$directory/$rest" ]; then echo "${directory%/}/$rest"; fi
             done
         done
     done
 }
-# agent_facts UNIT...: the last unit is the container runtime. It is queried only if active, because a query would start it.
+# agent_facts UNIT...: reports whether Docker keeps containers running when it stops, and the settings of AGENT, Kublr's
+# binary. The last UNIT is the container runtime. It is queried only if active, because a query would start it.
 agent_facts() {
     for runtime; do :; done # leaves the last argument in `runtime`
     {

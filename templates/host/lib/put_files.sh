@@ -1,6 +1,6 @@
 # Shared by the steps that install a master's files from an archive, and by the steps that undo them.
 saved_path() { # PATH RUN: prints where that run saves the old file. kubelet and systemd skip names that start with a dot.
-    echo "${1%/*}/.kr-$2.${1##*/}"
+    echo "${1%/*}/.kr-$2.${1##*/}" # DIRECTORY/.kr-RUN.NAME
 }
 path_exists() { [ -e "$1" ] || [ -L "$1" ]; }
 is_directory() { [ -d "$1" ] && [ ! -L "$1" ]; }
@@ -19,7 +19,7 @@ is_same() { # PATH OTHER: succeeds if both are directories, or if type, mode, ow
     [ "$(stat -c '%F %a %u %g' "$1")" = "$(stat -c '%F %a %u %g' "$2")" ] || return 1
     [ "$(content_of "$1")" = "$(content_of "$2")" ]
 }
-refuse_if_units_run() { # UNIT... A running unit would start the control plane on an incomplete set of files.
+refuse_if_units_run() { # UNIT...: a running unit would start the control plane on an incomplete set of files.
     for unit; do
         active_state=$(systemctl show --property=ActiveState -- "$unit" 2>/dev/null)
         case $active_state in

@@ -1,6 +1,7 @@
 {% include "host/lib/fetch.sh" %}
-# query_client METHOD PATH [BODY]: prints the member's response on its client port. The server's certificate may not be
-# valid for a client, so the fallback is the peer certificate: every peer is both a server and a client.
+# query_client METHOD PATH [BODY]: prints the member's response on its client port. CLIENT_CERT may be a server
+# certificate that is not valid for a client. The fallback is the peer certificate, because every peer is both a server
+# and a client.
 query_client() {
     reply=$(fetch "$1" "$client_url$2" "$client_address" "$client_ca" "$client_cert" "$client_key" "${3-}" 2>/dev/null)
     code=$?

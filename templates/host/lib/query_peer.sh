@@ -1,7 +1,8 @@
 {% include "host/lib/fetch.sh" %}
 # query_peer PATH [BODY]: prints the member's response on its peer port, or nothing. Exits with curl's exit code.
 # etcd disconnects a peer whose certificate is not valid for its source address (etcd 3.5,
-# client/pkg/transport/listener_tls.go, checkCertSAN). So a member that refuses loopback is queried at its peer URL.
+# client/pkg/transport/listener_tls.go, checkCertSAN). So if the member refuses a connection from loopback, it is
+# queried again at the host in its peer URL.
 query_peer() (
     path=$1 body=${2-}
     query_at() { fetch GET "$peer_url$path" "$1" "$peer_ca" "$peer_cert" "$peer_key" "$body" 2>/dev/null; }
@@ -13,9 +14,9 @@ query_peer() (
     reply=$(query_at "$peer_address")
     code=$?
     if [ -z "$reply" ] && refused_loopback; then
-        name=${peer_url#https://}
-        name=${name%:*}
-        name=${name#\[} # An IPv6 address is in brackets.
+        name=${peer_url#https://} # HOST:PORT
+        name=${name%:*} # HOST
+        name=${name#\[} # An IPv6 address is in brackets; this line and the next remove them.
         reply=$(query_at "${name%\]}")
         if [ -n "$reply" ]; then code=0; fi
     fi

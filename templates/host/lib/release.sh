@@ -1,3 +1,4 @@
+# Releases this run's claim, the file that reserves the host, so that another run can use the host.
 if grep -q "\"run\":\"$RUN\"" "$STATE/claim" 2>/dev/null; then
     mv "$STATE/claim" "$STATE/$RUN/claim.released" || exit 1
 fi

@@ -1,7 +1,8 @@
-# Removes paths that run UNDONE created on this host, and refuses any path that is not named after that run. For an
-# uploaded file, also removes the parts that interrupted transfers left.
+# Removes the paths in "$@", which were created by the run with the id UNDONE. Refuses any path that is not named after
+# that run. For an uploaded file, also removes the parts that interrupted transfers left.
 {% include "host/lib/act.sh" %}
 for path; do
+    # Allowed are uploads in the run's directory, the socket of a joining etcd, and data directories named *.kr-RUN.
     case $path in
     "$STATE/$undone"/files | "$STATE/$undone"/files.part | "$STATE/$undone"/files.tar) ;;
     "$STATE/$undone"/snapshot.db* | "$STATE/$undone"/etcdutl | "$STATE/$undone"/etcd | "$STATE/$undone"/etcd.part) ;;

@@ -1,4 +1,5 @@
-# remove_units PATH...: stops the timers among these schedule files, and deletes all the files. Needs lib/act.sh.
+# remove_units PATH...: stops the timers among these files of a backup schedule, and deletes all the files. Needs
+# lib/act.sh.
 remove_units() {
     for path; do
         [ -e "$path" ] || continue

@@ -12,7 +12,7 @@ restore_tools() {
             break
         done
     done
-    if [ -n "$exe" ] && [ ! "/proc/$pid/root/." -ef / ]; then
+    if [ -n "$exe" ] && [ ! "/proc/$pid/root/." -ef / ]; then # etcd runs in a container.
         for name in etcdutl etcdctl; do
             for path in "${exe%/*}/$name" "/usr/local/bin/$name"; do
                 version=$(tool_version "/proc/$pid/root$path") || continue
@@ -21,6 +21,6 @@ restore_tools() {
             done
         done
     fi
-    runtimes=${runtimes% crio} # Nothing can be copied out of CRI-O's images.
+    runtimes=${runtimes% crio} # Ignore CRI-O, because nothing can be copied out of its images.
     if [ -n "$2" ] && has_image "$2" "${3:-$2}"; then echo "image - $2"; fi
 }

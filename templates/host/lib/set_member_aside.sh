@@ -6,7 +6,7 @@ set_member_aside() { # Records the inode of MEMBER in LIST.inode, and renames ME
     rename "$member" "$kept" || exit 1
     sync "${kept%/*}" "${member%/*}" || exit 1
 }
-refuse_other_inode() {
+refuse_other_inode() { # Refuses unless KEPT has the inode that set_member_aside recorded.
     [ -e "$list.inode" ] || return 0
     [ "$(stat -c %i "$kept")" = "$(cat "$list.inode")" ] || refuse "$kept is not the old data"
 }

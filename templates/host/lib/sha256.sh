@@ -2,5 +2,5 @@
 # masters are down.
 sha256() { # Hashes standard input, and prints the sum in hex.
     if command -v openssl >/dev/null; then sum=$(openssl dgst -sha256 -r); else sum=$(sha256sum); fi
-    echo "${sum%% *}"
+    echo "${sum%% *}" # the sum without the file name
 }

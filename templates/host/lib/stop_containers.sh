@@ -8,6 +8,7 @@ inspect_container() { # ID: prints what every running runtime knows about the co
         timeout 5 crictl -r unix:///run/crio/crio.sock inspect "$1"
     fi
     if runtime_is_up containerd ctr /run/containerd/containerd.sock; then
+        # containerd reports the container's metadata in base64.
         timeout 5 ctr -n k8s.io containers info "$1" |
             sed -n 's/^ *"value": "\(.*\)".*/\1/p' | while read -r value; do echo "$value" | base64 -d; done
     fi
@@ -17,10 +18,10 @@ grace_period() { # ID: prints the pod's grace period in seconds, or Kubernetes' 
         if IFS='"' read -r _ _ grace; then echo "$grace"; else echo 30; fi
     }
 }
-is_alive() { # PID START
+is_alive() { # PID START_TIME: succeeds if that process still runs, and is not a zombie.
     { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
     expected_start=$2
-    set -- ${stat##*) }
+    set -- ${stat##*) } # the fields after `PID (NAME)`; the first is the state, and the 20th the start time
     [ "${20}" = "$expected_start" ] && [ "$1" != Z ]
 }
 wait_for_exit() { # TENTHS PID START: fails if the process is still alive after that many tenths of a second.
@@ -43,7 +44,7 @@ stop_container() { # START PID POD ID: stops the container as kubelet would. kub
     echo "$(pod_name "$pod") did not end within $grace s: SIGKILL"
     kill -s KILL "$pid" 2>/dev/null
 }
-stop_containers_older_than() { # TICKS: stops them all in parallel.
+stop_containers_older_than() { # TICKS: stops the pod containers that started before TICKS since boot, in parallel.
     containers_older_than "$1" | {
         while read -r start pid pod id; do stop_container "$start" "$pid" "$pod" "$id" & done
         wait

@@ -1,8 +1,8 @@
 {% include "host/lib/processes.sh" %}
 uptime_cs() { # Prints the uptime in hundredths of a second.
-    read -r up _ </proc/uptime && echo "${up%.*}${up#*.}"
+    read -r up _ </proc/uptime && echo "${up%.*}${up#*.}" # The digits without the decimal point.
 }
-is_listening() { # PORT
+is_listening() { # PORT: /proc/net/tcp has ports in hex, and 0A means listening.
     grep -qhE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$1") [0-9A-F]+:[0-9A-F]+ 0A " /proc/net/tcp /proc/net/tcp6 2>/dev/null
 }
 
@@ -13,8 +13,8 @@ save_stage() { stages=" $pid/$start=$1,$first_seen$stages"; }
 load_stage() { # Sets `stage` and `first_seen`.
     case $stages in
     *" $pid/$start="*)
-        entry=${stages#*" $pid/$start="}
-        entry=${entry%% *}
+        entry=${stages#*" $pid/$start="} # the list from this process's newest entry on
+        entry=${entry%% *} # STAGE,FIRST_SEEN
         stage=${entry%,*} first_seen=${entry#*,}
         ;;
     *) stage=new first_seen=$now ;;
@@ -55,14 +55,15 @@ escalate() { # Sends the signal that is due, if any.
     esac
 }
 
-# stop_processes LIST [PORT]: waits until the function LIST prints no more lines PID START NAME, or exits the script.
-# The unit ENDER sends the first SIGTERM; if that unit is down, we send it at once. Each process gets a second SIGTERM
-# after SECONDS, and SIGKILL after twice that time. An API server that has closed PORT accepts no more requests and only
-# waits for open watches, so it gets the second SIGTERM one second after closing the port.
+# stop_processes LIST [PORT]: waits until the function LIST prints no more lines PID START_TIME NAME. Exits the script
+# with an error if a process survives. The systemd unit ENDER is expected to send the first SIGTERM; if that unit is
+# down, we send it at once. Each process gets a second SIGTERM after SECONDS, and SIGKILL after twice that time. An API
+# server that has closed PORT accepts no more requests and only waits for open watches, so it gets the second SIGTERM
+# one second after closing the port.
 stop_processes() {
     list_processes=$1 port=${2-} ender_is_down=no closed_at=''
     if [ -n "$ender" ] && ! systemctl is-active --quiet -- "$ender"; then ender_is_down=yes; fi
-    deadline=$(($(uptime_cs) + 200 * seconds + 3000))
+    deadline=$(($(uptime_cs) + 200 * seconds + 3000)) # 30 s after SIGKILL is due
     while alive=$($list_processes) && [ -n "$alive" ]; do
         now=$(uptime_cs)
         [ "$now" -lt "$deadline" ] || break

@@ -1,5 +1,6 @@
-# Takes a snapshot with the vendor's AGENT, or through etcd's gateway, which streams it as lines of base64 (etcd 3.5,
-# api/etcdserverpb/gw, rpc.pb.gw.go). If the gateway is off, as in etcd 3.4 with a configuration file, uses etcdctl.
+# Saves a snapshot as RUN/safety.db. Uses AGENT, the vendor's binary, if it is given. Otherwise uses etcd's gateway,
+# which streams the snapshot as lines of base64 (etcd 3.5, api/etcdserverpb/gw, rpc.pb.gw.go). If the gateway is off, as
+# in etcd 3.4 with a configuration file, uses etcdctl.
 {% include "host/lib/query_client.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
 umask 077
@@ -10,7 +11,8 @@ decode_lines() { # Decodes base64 in which each line has its own padding.
     if [ "$(printf 'YQ==\nYg==\n' | base64 -d 2>/dev/null)" = ab ]; then
         base64 -d
     else
-        # uutils' base64 rejects padding in mid-stream. `read` would take one system call for each byte.
+        # uutils' base64 rejects padding in mid-stream, so restart it after each padded line. awk does that, because the
+        # shell's `read` would take one system call for each byte.
         awk '{ print | "base64 -d" } /=$/ { close("base64 -d") }'
     fi
 }
@@ -35,7 +37,7 @@ else
     [ $? != 28 ] || { echo "the member at $client_url does not answer: it may have lost its quorum"; exit 1; }
     fetch_s=1500
     save_with_gateway "$client_cert" "$client_key"
-    [ -s "$safety.part" ] || save_with_gateway "$peer_cert" "$peer_key" # see query_client
+    [ -s "$safety.part" ] || save_with_gateway "$peer_cert" "$peer_key" # CLIENT_CERT may be valid only for a server.
     [ -s "$safety.part" ] || save_with_etcdctl
     [ -s "$safety.part" ] || { echo "the member at $client_url sends no snapshot"; exit 1; }
 fi

@@ -1,11 +1,12 @@
 {% include "host/lib/api_versions.sh" %}
 # Runs a temporary API server on the etcd of throwaway_etcd.sh, in the same directory, and stops it together with that etcd.
-# It listens on loopback, and requires a token that appears in no argument.
+# It listens on loopback and requires a token. The token is passed only in files, because every user can read arguments.
 start_api() { # BINARY SECONDS OPTION...: starts the server for at most SECONDS, and waits until it is ready.
     exec 7<"$1" || return 1 # The binary stays open even if its container exits.
     ln -sf /proc/self/fd/7 kube-apiserver || return 1
     limit=$2 port=16443
     shift 2
+    # Find a free port.
     while grep -qsi ":$(printf %04X "$port") " /proc/net/tcp /proc/net/tcp6; do port=$((port + 1)); done
     token=$(openssl rand -hex 32) || return 1
     openssl ecparam -name prime256v1 -genkey -noout -out accounts.pem || return 1
@@ -26,15 +27,17 @@ api_request() { # PATH [CURL_OPTION...]: prints the response.
         --cacert certificates/apiserver.crt "$@" "https://127.0.0.1:$port$path"
 }
 count_objects() { # GROUP/RESOURCE: prints the argument, the HTTP status, the number of objects, and any error response.
-    for base in $(versions_of "${1%/*}"); do
-        count_pages "$base/${1#*/}"
+    for base in $(versions_of "${1%/*}"); do # the versions of GROUP
+        count_pages "$base/${1#*/}" # that version's path, then RESOURCE
         [ "$status" = 404 ] || break
     done
     error=
     if [ "$status" != 200 ]; then error=$(head -c 4000 page | tr -d '\n'); fi
     echo "$1 $status $number $error"
 }
-count_pages() { # PATH: sets `status` and `number`. The API server decodes and decrypts each object for its row.
+# count_pages PATH: sets `status` to the HTTP status and `number` to the number of objects. To list them as a table, the
+# API server must decrypt and decode each one.
+count_pages() {
     number=0 next_page=
     while :; do
         : >page

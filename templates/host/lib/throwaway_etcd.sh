@@ -1,14 +1,14 @@
 {% include "host/lib/is_trusted.sh" %}
 {% include "host/lib/no_etcd_settings.sh" %}
-# Runs a temporary etcd in a directory that only root can open. It has no network: its sockets are files there. However the
-# script exits, that etcd is stopped and the directory is deleted.
+# Runs a temporary etcd in a directory that only root can open. It has no network: its sockets are files in that
+# directory. When the script exits, for whatever reason, that etcd is stopped and the directory is deleted.
 umask 077
 etcd_process='' api_process=''
 clean_up() { # Stops the API server first, because etcd waits for its clients.
     for process in $api_process $etcd_process; do kill "$process" && wait "$process"; done 2>/dev/null
     rm -rf "$folder"
 }
-enter_work_directory() { # DIRECTORY: deletes any leftovers there first.
+enter_work_directory() { # DIRECTORY: creates it afresh, enters it, and has it deleted at exit.
     folder=$1
     trap clean_up EXIT
     trap 'exit 1' HUP INT TERM

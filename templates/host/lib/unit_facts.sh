@@ -8,8 +8,9 @@ service_properties() {
 }
 environment_files() { # Prints the environment files in `properties`, in the order in which systemd reads them.
     echo "$properties" | while read -r line; do
+        # PATH (ignore_errors=...)
         case $line in EnvironmentFile*=*) line=${line#EnvironmentFile*=} ;; *) continue ;; esac
-        for file in ${line% (ignore_errors=*}; do
+        for file in ${line% (ignore_errors=*}; do # PATH, which may be a pattern
             if [ -f "$file" ]; then echo "$file"; fi
         done
     done
@@ -29,7 +30,9 @@ unit_facts() {
 $(cat "$file")"
     done
 }
-etcd_unit_facts() { # Also sets `config` to etcd's configuration file, whose content is not in `unit_settings`.
+# etcd_unit_facts: reports etcd's unit. Also sets `config` to the path of etcd's configuration file, whose content is
+# not in `unit_settings`.
+etcd_unit_facts() {
     unit_facts etcd "$etcd_unit"
     [ -n "$unit_settings" ] || return 0
     config=$(echo "$unit_settings" | grep -ohE 'config-file("? "|[= ])/[^" ]*|ETCD_CONFIG_FILE="?/[^" ]*' | head -n 1)
@@ -38,7 +41,7 @@ etcd_unit_facts() { # Also sets `config` to etcd's configuration file, whose con
         echo "$config" | fact config_path
         fact config <"$config"
     fi
-    program=$(echo "$unit_settings" | sed -n '1s/^[^"]*"\([^"]*\)".*/\1/p')
+    program=$(echo "$unit_settings" | sed -n '1s/^[^"]*"\([^"]*\)".*/\1/p') # the first quoted word of ExecStart
     if [ "$(head -c 2 "$program" 2>/dev/null)" = '#!' ]; then head -c 10000 "$program" | fact script; fi
     user=$(echo "$properties" | sed -n 's/^User=//p')
     id=$(id -u "$user" 2>/dev/null) && echo "$id:$(id -g "$user")" | fact owner

@@ -2,6 +2,6 @@
 manager=org.freedesktop.systemd1
 unit_object() {
     object=$(busctl call $manager /org/freedesktop/systemd1 $manager.Manager LoadUnit s "$1" 2>/dev/null) || return 1
-    object=${object#*\"}
+    object=${object#*\"} # busctl prints `o "PATH"`; keep the text between the quotes.
     object=${object%\"*}
 }

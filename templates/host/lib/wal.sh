@@ -1,6 +1,7 @@
 # Handles a write-ahead log (WAL) in a separate directory. That directory may be a mount point, which cannot be renamed.
-# So it stays, and etcd's files are renamed one by one into a subdirectory of ours and back. etcd skips names that do not
-# end in .wal (etcd 3.5, server/storage/wal/util.go). Files that do not belong to etcd are never moved.
+# So the directory stays, and etcd's files are renamed one by one into a subdirectory and back. etcd ignores that
+# subdirectory, because it skips names that do not end in .wal (etcd 3.5, server/storage/wal/util.go). Files that do not
+# belong to etcd are never moved.
 
 wal_files() ( # DIRECTORY: prints the names of etcd's files there.
     cd "$1" 2>/dev/null || exit
@@ -35,15 +36,16 @@ move_wal() {
 }
 
 # These filters tell the restored WAL from the old one while both are in the same directory.
-is_restored_wal() { # LIST FILE, where LIST is RUN/staged
+is_restored_wal() { # LIST FILE: LIST is RUN/staged, the list of restored files.
     identity=$(stat -c '%i %W' "$2") && grep -qs "^$identity .* wal/" "$1"
 }
-is_old_wal() { # LIST FILE, where LIST is RUN/kept.stats
+is_old_wal() { # LIST FILE: LIST is RUN/kept.stats, the list of old files.
     identity=$(cd "${2%/*}" && stat -c '%i %s %Y wal/%n' "${2##*/}") && grep -qsxF "$identity" "$1"
 }
 is_other_wal() { ! is_old_wal "$@"; }
 
-# prepare_wal_directory WAL 'UID:GID MODE LABEL': on a new disk, the directory may be missing or have another owner.
+# prepare_wal_directory WAL 'UID:GID MODE LABEL': creates the directory with that owner, mode and SELinux label, unless
+# it already holds a WAL. On a new disk, it may be missing or have another owner.
 prepare_wal_directory() {
     [ -z "$(wal_files "$1")" ] || return 0
     set -f # The label is `?` if there is none.
@@ -54,4 +56,4 @@ prepare_wal_directory() {
     chown "$2" "$1" || return
     chmod "$3" "$1" || return
     if [ "${4:-?}" != '?' ]; then chcon "$4" "$1"; fi
-}
+} # No globbing: the label is `?` if there is none.

@@ -1,5 +1,6 @@
-# Queries what the API server on this host serves. Only counts, Node names and the control plane's leases leave the host,
-# never the content of another object. Changes nothing, except that the client's key or token is below RUN meanwhile.
+# Queries what the API server on this host serves. Only counts, Node names and the control plane's leases leave the
+# host, never the content of another object. Changes nothing, except that the client's key or token is stored in the
+# run's directory while this script runs.
 # values: state run port addresses kubeconfig seconds resources...
 #   addresses    where the API server listens on this host, separated by spaces
 #   kubeconfig   a file on this host with a client certificate or a token, for one user of one cluster
@@ -56,9 +57,10 @@ if [ "$seconds" != 0 ]; then
         --no-buffer --max-time "$((seconds + 5))" >"$folder/events" &
     watcher=$!
 fi
-group=/
+group=/ # the previous resource's group; no real group is `/`
+# Print GROUP/RESOURCE, the HTTP status, the number of objects and any error for each resource.
 for resource; do
-    if [ "${resource%/*}" != "$group" ]; then
+    if [ "${resource%/*}" != "$group" ]; then # GROUP differs from the previous one.
         group=${resource%/*}
         versions=$(versions_of "$group")
     fi

@@ -5,7 +5,7 @@ cd "$folder" || exit 1
 for file in *.db *.db.*; do
     [ -f "$file" ] || continue
     printf '%s\t%s\t' "$(stat -L -c %s "$file")" "$file"
-    metadata=${file%.db*}.json
+    metadata=${file%.db*}.json # NAME.json for NAME.db, with or without a further suffix
     if [ -f "$metadata" ]; then head -c "$bytes" "$metadata" | tr '\n\t' '  '; fi
     echo
 done

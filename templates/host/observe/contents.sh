@@ -5,7 +5,7 @@
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/hashkv.sh" %}
 {% include "host/lib/query_client.sh" %}
-count_keys() { # REVISION. A range from one zero byte to one zero byte means all keys.
+count_keys() { # REVISION: a range whose start and end are both a zero byte (AA== in base64) means all keys.
     query_client POST /v3/kv/range \
         "{\"key\":\"AA==\",\"range_end\":\"AA==\",\"count_only\":true,\"serializable\":true,\"revision\":$1}"
 }
@@ -14,7 +14,7 @@ response=$(hashkv "$revision")
 printf %s "$response" | fact hashkv
 case $response in
 *'"hash":'*) ;;
-*) hashkv 0 | fact hashkv_now ;; # REVISION is compacted. The newest hash at least shows the compacted revision.
+*) hashkv 0 | fact hashkv_now ;; # REVISION is compacted. This response at least shows up to which revision.
 esac
 count_keys "$revision" | fact keys_then
 count_keys 0 | fact keys_now

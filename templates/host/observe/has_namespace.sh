@@ -1,4 +1,5 @@
-# Prints whether the kube-system namespace in a member's database has this UID, or nothing if the namespace is missing.
+# Prints `yes` or `no`: whether the kube-system namespace in a member's database file has this UID. Prints nothing if
+# the namespace is missing.
 # values: database uid
 # -z splits the input at zero bytes. Without it, grep would hold a long run of empty pages in memory as one line.
 contains() {

@@ -1,8 +1,9 @@
 # Gathers facts about one host: the machine, and how etcd and the API server are installed on it. Changes nothing.
 # values: state hosts [kubelet] [manifests] [agent] [etcd_unit] [api_unit] units...
+#   state, hosts          this tool's directory on the host, and the hosts file
 #   kubelet               kubelet's unit
 #   manifests             kubelet's manifest directory, if control plane components may be static pods
-#   agent                 the vendor's agent in etcd's pod, if there is one
+#   agent                 the vendor's binary that manages etcd, if there is one
 #   etcd_unit, api_unit   the unit names, if etcd and the API server may be units
 {% include "host/lib/host_facts.sh" %}
 {% include "host/lib/kubelet_facts.sh" %}

@@ -1,3 +1,3 @@
-# Exits 0 if `finish` has started to delete the files that this run set aside. Changes nothing.
+# Exits 0 if the command `finish` has started to delete the files that this run set aside. Changes nothing.
 # values: state run
 [ -e "$state/$run/finished" ]

@@ -1,5 +1,6 @@
 # Checks what the control plane needs in order to restart, on a host without an etcd member. Changes nothing.
 # values: needs [hung] [runtime] [encryption] shared...
+#   needs    the files, certificates and images to check; see lib/needs.sh
 #   hung     container runtimes that do not respond
 #   shared   files that must be identical on all API servers
 {% include "host/lib/facts.sh" %}

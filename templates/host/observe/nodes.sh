@@ -1,6 +1,6 @@
 # Reads up to LIMIT of the cluster's Nodes from etcd. Changes nothing.
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key first end limit
-#   first, end   base64 of the first key, and of the one after the last
+#   first, end   base64 of the range's first key, and of the key at which the range ends (exclusive)
 # The member responds from its local store, so no quorum is needed.
 {% include "host/lib/query_client.sh" %}
 {% include "host/lib/maybe_gzip.sh" %}

@@ -1,4 +1,5 @@
-# Reports which run has claimed the host, and the markers of RUN or else of that run. Changes nothing.
+# Reports which run has claimed (reserved) the host, and the state of each step of the run with the id RUN. Without RUN,
+# reports the steps of the run that has the claim. Changes nothing.
 # values: state [run]
 {% include "host/lib/forget.sh" %}
 {% include "host.sh" %}
@@ -7,8 +8,8 @@
 run_facts "$state"
 if [ -z "$run" ] && [ -e "$state/claim" ]; then
     run=$(cat "$state/claim")
-    run=${run#*\"run\":\"}
-    run=${run%%\"*}
+    run=${run#*\"run\":\"} # the claim's JSON from the run's id on
+    run=${run%%\"*} # only the id
 fi
 if [ -z "$run" ] || [ ! -d "$state/$run" ]; then exit 0; fi
 echo "$run" | fact run

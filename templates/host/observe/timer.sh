@@ -1,4 +1,4 @@
-# Reports a schedule's timers and files, and the results of its backups and verifications. Changes nothing.
+# Reports a backup schedule's timers and files, and the results of its backups and verifications. Changes nothing.
 # values: files...
 {% include "host/lib/facts.sh" %}
 if [ -d /run/systemd/system ]; then echo yes | fact systemd; fi
@@ -17,6 +17,7 @@ folder=
 for path; do
     [ -e "$path" ] || continue
     fact "file:$path" <"$path"
+    # Read the verification period and the backup directory from the installed scripts.
     case $path in
     */verify-*.sh)
         period=$(grep -o "^every='[0-9]*'" "$path" | cut -d "'" -f 2)

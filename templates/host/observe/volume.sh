@@ -1,12 +1,13 @@
 # Gathers facts about one master's data volume and cluster membership, and queries its etcd member. Changes nothing.
 # values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
-#   seek         not empty if MEMBER is a guess: if the volume has exactly one member, that member is used instead
+#   seek         not empty if the path MEMBER is a guess; if DATA has exactly one member directory, that one is used
 #   wal          the WAL directory, if it is separate from MEMBER
 #   image        the image of etcd's pod; FULL_IMAGE is its name with registry and tag
 #   program      the etcd binary, if it is installed on the host
 #   prefix       the prefix of the API server's keys
 #   encryption   the configuration file for encryption at rest
+#   needs        the files, certificates and images to check; see lib/needs.sh
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts.sh" %}
@@ -37,7 +38,7 @@ disk_facts() {
     end_fact
     # Nothing can be renamed out of a mount point, even to another directory on the same disk.
     if ! mount_points | grep -qxF "$(readlink -f "$data")"; then
-        stat -c '%d' "${data%/*}" | fact parent_device
+        stat -c '%d' "${data%/*}" | fact parent_device # the device of the parent directory
     fi
 }
 
@@ -49,12 +50,13 @@ peer_facts() {
     fi
 }
 
-# tls_error URL ADDRESS CA CERT KEY: prints URL and curl's message if a server listens there but TLS fails three times.
+# tls_error URL ADDRESS CA CERT KEY: prints URL and curl's message if a server listens there but TLS fails three times
+# in a row.
 # An etcd with damaged data opens its ports and exits, which also looks like a TLS error, but only on the first try.
 tls_error() {
     for _ in 1 2 3; do
         message=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
-        case $? in 35 | 51 | 52 | 55 | 56 | 60) ;; *) return 1 ;; esac # see the exit codes in curl(1)
+        case $? in 35 | 51 | 52 | 55 | 56 | 60) ;; *) return 1 ;; esac # TLS errors and broken connections; see curl(1)
         case $1 in https:*) ;; *) return 1 ;; esac
     done
     echo "$1: $message" | head -n 1
@@ -83,7 +85,7 @@ client_facts() {
     query_kube_system "$prefix" | fact kube_system
     # Each API server that uses this etcd has a lease with its address.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
-    to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n')
+    to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n') # `0` follows `/` in ASCII, so this ends the range.
     query_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
         fact api_leases
     status=$(query_client POST /v3/maintenance/status '{}')
@@ -96,15 +98,17 @@ client_facts() {
         ;;
     esac
     case $status in
+    # With an alarm, no response or status 4xx, report whether an etcdctl is available.
     *'alarm:'* | '' | HTTP/*' 4'*) find_etcdctls "$member" | head -n 1 | fact etcdctl ;;
     esac
 }
 
 connected_clients() { # Prints the address of each open connection to the client port, in hex.
-    port=${client_url##*:}
+    port=${client_url##*:} # the text after the last colon: PORT, and perhaps a path
+    # State 01 means established.
     established="^ *[0-9]+: [0-9A-F]+:$(printf %04X "${port%%/*}") [0-9A-F]+:[0-9A-F]+ 01 "
     grep -hE "$established" /proc/net/tcp /proc/net/tcp6 2>/dev/null |
-        while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u
+        while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u # the remote address without its port
 }
 
 # Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.
@@ -113,7 +117,7 @@ members=$(find_members)
 if [ -n "$seek" ] && [ -n "$members" ] && [ "$(echo "$members" | wc -l)" -eq 1 ]; then
     member=$members
 fi
-member=$(resolve_links "${member%/*}")/${member##*/}
+member=$(resolve_links "${member%/*}")/${member##*/} # Resolve only the parent directory.
 if [ -n "$wal" ]; then wal=$(resolve_links "$wal"); fi
 begin_fact real_paths
 printf 'data %s\nmember %s\nwal %s\n' "$data" "$member" "$wal"
@@ -123,7 +127,7 @@ for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$cl
     [ -r "$file" ] || echo "$file"
 done | sort -u | fact missing_certificates
 
-# A port that does not respond gets no second query: the timeouts would add up to more than this probe may take.
+# A port that does not respond gets no second query, because the timeouts would add up to more than this script's limit.
 peer_version=$(query_peer /version)
 peer_exit=$?
 printf %s "$peer_version" | fact peer_version

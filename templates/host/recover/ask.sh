@@ -1,5 +1,6 @@
-# Forwards requests to the API server on this host, and prints the responses. Both may contain Secrets, so they pass only
-# through pipes and shell variables, never through an argument or a file. Each request is safe to repeat.
+# Forwards requests to the API server on this host, and prints the responses. Requests and responses may contain
+# Secrets, so they pass only through pipes and shell variables, never through an argument or a file. Each request is
+# safe to repeat.
 # values: memory port addresses kubeconfig seconds requests
 #   memory       an in-memory directory that holds the client's key while this script runs
 #   addresses    where the API server listens on this host, separated by spaces

@@ -1,3 +1,3 @@
-# Prints an encryption configuration with its keys, which the laptop keeps in memory only. Changes nothing.
+# Prints an encryption configuration, including its keys. The laptop keeps them in memory only. Changes nothing.
 # values: file
 head -c 1000000 -- "$file"

@@ -1,13 +1,15 @@
-# Restores the uploaded snapshot, serves it with a temporary etcd, and queries its hash. The uploaded files are deleted at the
-# end. The first output line has the uptime in seconds at the start, after the restore and after the hash, and etcd's version.
-# etcd's response follows on its own line.
+# Restores the uploaded snapshot, serves it with a temporary etcd, and queries its hash. The uploaded files are deleted
+# at the end. The first output line has three times and etcd's version. The times are the host's uptime in seconds at
+# the start, after the restore and after the hash. The second line is etcd's response.
 # values: [member] [api_port] unhashed seconds [resources] [egress] options...
 #   unhashed       `true` if the snapshot has no sha256 at its end
 #   seconds        how long etcd may run
 #   resources      GROUP/RESOURCE, separated by spaces, if an API server should list them
-#   options        the options of that API server; EGRESS is the content of a file that one of them names
-#   RUN/snapshot.db, RUN/etcd, RUN/etcdutl or RUN/etcdctl, RUN/kube-apiserver   from the laptop
-#   listed         next to this step's log: the API server's start time, ready time and version, then a line per resource
+#   options        the options of that API server
+#   egress         the content of egress.json, a file that one of those options refers to
+#   RUN/snapshot.db, RUN/etcd, RUN/etcdutl or RUN/etcdctl, RUN/kube-apiserver   the files that the laptop uploaded
+#   listed         an output file next to this step's log. It has the API server's start time, ready time and version,
+#                  then a line per resource
 {% include "host/lib/throwaway_etcd.sh" %}
 {% include "host/lib/find_server.sh" %}
 {% include "host/lib/find_api_server.sh" %}

@@ -1,4 +1,4 @@
-# Deletes the files that run UNDONE set aside.
+# Deletes the old files that were set aside by the run with the id UNDONE, when it installed a master's files.
 # values: undone
 #   UNDONE/finished   written first; from then on that run cannot be undone
 {% include "host/lib/put_files.sh" %}

@@ -1,3 +1,3 @@
-# Removes the files that run UNDONE created next to the data of a joining member.
+# Removes the files next to a joining member's data that were created by the run with the id UNDONE.
 # values: undone paths...
 {% include "host/lib/remove_made.sh" %}

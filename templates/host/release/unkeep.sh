@@ -1,4 +1,5 @@
-# Removes the old data that run UNDONE set aside, unless something depends on it.
+# Removes the old data in KEPT, which was set aside by the run with the id UNDONE. Refuses if that data has changed, or
+# if it is the only data left because MEMBER is gone.
 # values: member kept undone [kept_wal]
 {% include "host/lib/act.sh" %}
 {% include "host/lib/intact.sh" %}

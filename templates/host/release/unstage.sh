@@ -1,3 +1,3 @@
-# Removes the snapshot that run UNDONE was going to restore, and the data staged from it.
+# Removes the snapshot of the run with the id UNDONE, and the data that was restored from it but never put in place.
 # values: undone paths...
 {% include "host/lib/remove_made.sh" %}

@@ -1,4 +1,4 @@
-# Adds the peers' names to the hosts file.
+# Adds LINES, with the addresses and names of the etcd peers, to the hosts file HOSTS.
 # values: hosts lines
 run=$RUN
 {% include "host/lib/hosts_block.sh" %}

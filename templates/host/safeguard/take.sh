@@ -1,4 +1,5 @@
-# Takes a snapshot from a member that still serves, before anything is stopped.
+# Takes a snapshot from a member that still serves, before anything is stopped. Uses AGENT, the vendor's binary, if
+# given.
 # values: [agent] [member] [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 #   RUN/safety.db   the snapshot
 {% include "host/lib/take_snapshot.sh" %}

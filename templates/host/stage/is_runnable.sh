@@ -1,5 +1,7 @@
 # Exits 0 if a temporary etcd can run here. This is checked before the member is stopped and removed.
 # values: program owner runs_as [peer_key]
+#   owner     `UID:GID MODE LABEL` of the member directory; only UID:GID is used
+#   runs_as   `UID:GID` of etcd's service
 {% include "host/lib/as_etcd.sh" %}
 [ -x "$program" ] || { echo "$program is not a program"; exit 1; }
 as_etcd "$program" "${owner%% *}" "$runs_as" "$peer_key"

@@ -1,4 +1,4 @@
-# Exits 0 if the snapshot is the right one, and the data restored from it is intact.
+# Exits 0 if the snapshot at PATH has this SHA256, and the data that was restored from it into STAGED is intact.
 # values: path sha256 state run staged [staged_wal]
 {% include "host/lib/member_files.sh" %}
 list=$state/$run/staged

@@ -2,6 +2,9 @@
 # at the lowest priority, and is stopped if that etcd loses its leader.
 # values: tool snapshot [flag] [bump] staged [staged_wal] name cluster token peer_url owner
 # values: [client_url] [client_address] client_ca client_cert client_key peer_cert peer_key
+#   tool         etcdutl or etcdctl
+#   flag         an extra flag for the tool, such as --skip-hash-check
+#   cluster      the new cluster's --initial-cluster; TOKEN is its --initial-cluster-token
 #   bump         how much to raise the revision, if at all; all lower revisions are marked as compacted
 #   staged_wal   where a separate WAL is restored, inside the WAL directory
 #   owner        `UID:GID MODE LABEL` of the old member directory
@@ -21,8 +24,8 @@ current_leader() {
     status=$(query_client POST /v3/maintenance/status '{}')
     case $status in
     *'"leader":"'*)
-        status=${status#*'"leader":"'}
-        echo "${status%%\"*}"
+        status=${status#*'"leader":"'} # the response from the leader's id on
+        echo "${status%%\"*}" # only the id
         ;;
     esac
 }
@@ -63,7 +66,7 @@ if [ -n "$wal" ]; then restored_wal=$wal.part; else restored_wal=$member/wal; fi
 for file in "$member/snap/db" "$restored_wal"/*.wal; do
     [ -s "$file" ] || give_up "the tool has left no $file"
 done
-set -f # The label is `?` if there is none.
+set -f # No globbing: the SELinux label is `?` if there is none.
 set -- $owner
 set +f
 user=$1 mode=$2 label=${3:-?}

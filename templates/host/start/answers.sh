@@ -1,5 +1,5 @@
-# Waits until the member responds on its peer port. Members that check each other at startup would otherwise wait for
-# those that start at the same time.
+# Waits until the member responds on its peer port, so that the next member starts only afterwards. Members that check
+# each other's data at startup would otherwise wait for each other.
 # values: peer_url peer_address peer_ca peer_cert peer_key
 {% include "host/lib/query_peer.sh" %}
 tries_left=60

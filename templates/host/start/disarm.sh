@@ -1,7 +1,9 @@
-# Renames a leftover restore.db. Otherwise every later pod start would restore it again, and lose all newer writes.
+# Renames a leftover DATA/restore.db. Otherwise Kublr's etcd pod would restore it again at every start, and lose all
+# newer writes.
 # values: data kept peer_url peer_address peer_ca peer_cert peer_key
-# The file is renamed only while the member serves: a host that has rebooted since the proof may be restoring again, and
-# the rename would leave it with half of the data.
+#   kept   where the old data was set aside
+# The file is renamed only while the member serves. A host that has rebooted since its data was verified may be
+# restoring again, and the rename would leave it with half of the data.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/query_peer.sh" %}
 if [ -e "$data/restore.db" ]; then
@@ -9,6 +11,6 @@ if [ -e "$data/restore.db" ]; then
     mv "$data/restore.db" "$data/restore.db.kr-$RUN" || exit 1
     sync "$data" || exit 1
 fi
-# Truncate the files whose only remaining link is the one from keep/copy.sh. That frees their space, but keeps their inode
-# numbers in use.
+# keep/copy.sh may have left hard links in KEPT.part. Truncate the files that have no other link left. That frees their
+# space, but keeps their inode numbers in use.
 if [ -d "$kept.part" ]; then find "$kept.part" -type f -links 1 -exec truncate -s 0 {} +; fi

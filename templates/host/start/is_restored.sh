@@ -20,9 +20,10 @@ done
 latest=$response
 printf %s "$response" | fact hashkv
 case $response in
-'' | *'"hash":'*) ;; # Do not hash twice: it costs the member a second or more per GB.
+'' | *'"hash":'*) ;; # No response, or a hash. Do not hash twice: it costs the member a second or more per GB.
 *)
-    # etcd also refuses the compacted revision itself, which happens on a quiet cluster. Revision 0 means the newest.
+    # etcd refuses REVISION if it is compacted, even if it is still the newest, as on a quiet cluster. So ask for
+    # revision 0, which means the newest.
     latest=$(hashkv 0)
     hashkv_round "$latest"
     ;;
@@ -41,8 +42,10 @@ fi
     stat_files '%d %i %W %s %n' "$member"
     if [ -n "$wal" ]; then stat_wal '%d %i %W %s wal/%n' "$wal"; fi # This skips the old WAL in its subdirectory.
 } 2>/dev/null | fact files
-fact kept <"$state/$run/kept"
+fact kept <"$state/$run/kept" # the list of old files, which the member must not use
+# The member's first hash, which services.sh has recorded.
 if [ -e "$state/$run/witnessed" ]; then fact witnessed <"$state/$run/witnessed"; fi
+# Report leftover files that would make Kublr's etcd pod replace its data at the next start.
 for name in restore.db command; do
     if [ -e "$data/$name" ]; then echo "$name"; fi
 done | fact armed

@@ -1,7 +1,7 @@
 # Promotes a learner to a voting member. etcd allows that once the learner has caught up.
 # values: peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member
 #   peer_url      the learner's peer URL
-#   client_url    with the values after it: this host's member, which receives the requests
+#   client_url    the URL of this host's etcd, which receives the requests; MEMBER is its `member` directory
 {% include "host/lib/act.sh" %}
 {% include "host/lib/member_list.sh" %}
 promote() { # ID
@@ -16,7 +16,7 @@ while :; do
     listed=$(members_json | grep -F "\"$peer_url\"")
     case $listed in
     *'"isLearner":true'*) response=$(promote "$(echo "$listed" | member_ids)") ;;
-    ?*) exit 0 ;;
+    ?*) exit 0 ;; # listed, and not a learner
     *) response="the member at $client_url does not list $peer_url" ;;
     esac
     [ "$(date +%s)" -lt "$deadline" ] || { echo "not promoted: $response"; exit 1; }

@@ -1,6 +1,6 @@
-# Starts the services, and a background process that records the member's first HashKV.
+# Runs COMMAND to start the services, and starts a background process that records the member's first HashKV.
 # values: revision peer_url peer_address peer_ca peer_cert peer_key command...
-#   revision        the restored revision: the snapshot's, plus the bump if there is one
+#   revision        the restored revision: the snapshot's, plus the amount of --bump-revision if that was used
 #   RUN/witnessed   the member's first response with its HashKV at that revision. Once the API servers compact, the hash
 #                   cannot be queried any more, so a laptop that connects later reads it here.
 {% include "host/lib/hashkv.sh" %}
@@ -15,10 +15,10 @@ record_first_hash() { # Gives up when the revision has been compacted, or after 
         response=$(hashkv "$revision" | tail -n 1)
         case $response in
         *'"hash":'*) save_response; return ;;
-        *compacted*) # etcd also reports this for the compacted revision itself, which may still be the newest (0).
+        *compacted*) # etcd reports this even if the compacted revision is still the newest, so ask for the newest (0).
             response=$(hashkv 0 | tail -n 1)
             case $response in
-            *"\"revision\":$revision"[,\}]*) save_response; return ;;
+            *"\"revision\":$revision"[,\}]*) save_response; return ;; # The newest revision is exactly REVISION.
             *'"hash":'*) return ;; # a later revision
             esac
             ;;

@@ -1,4 +1,4 @@
-# Keeps stopped units down, through reboots and socket activation.
+# Keeps stopped units from starting, even after a reboot or through socket activation. This is called the hold.
 # values: folder units...
 #   folder       where each unit gets a drop-in, which lets the unit start only if the hold file is absent
 #   STATE/hold   the hold file, which contains the run's id

@@ -1,7 +1,7 @@
 # Exits 0 if no API server, controller-manager or scheduler is alive on this host, or if the run has since restarted them.
 # values: sockets [lifts]
-#   sockets   a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
-#   lifts     the directory of the step that lifts the hold; empty to ignore that step
+#   sockets   the sockets that must be closed, as a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
+#   lifts     the directory of the step that allows the units to start again; empty to ignore that step
 # A closed port proves little: an API server closes its port first, and lives on for up to a minute with its old cache.
 {% include "host/lib/exit_if_lifted.sh" %}
 {% include "host/lib/control_plane_stopped.sh" %}

@@ -1,13 +1,14 @@
 # Waits until no API server, controller-manager or scheduler is alive on this host, and kills those that hang.
 # values: seconds [ender] [port]
 #   seconds   the delay before the second SIGTERM, and from then until SIGKILL; 0 sends SIGKILL at once
-#   ender     the unit that sends the first SIGTERM; empty if systemd itself does
+#   ender     the unit that is expected to send the first SIGTERM, such as kubelet; empty if systemd itself sends it
 #   port      the API server's port
 # An API server that has lost its etcd, or has open watches, hangs in its graceful shutdown for up to a minute. A second
 # SIGTERM makes it exit at once (k8s.io/apiserver, pkg/server/signal.go). None of the three components has data to lose.
 {% include "host/lib/stop_processes.sh" %}
 stop_processes control_plane "$port"
-# A renamed binary is found only through the container runtime, which may have timed out. An open port reveals that case.
+# A binary with an unusual name is found only through the container runtime, and that query may have timed out. If the
+# port is still open, query again with a longer timeout.
 if [ -n "$port" ] && is_listening "$port" && [ -n "$(container_pids kube-apiserver 30)" ]; then
     stop_processes control_plane "$port"
 fi

@@ -2,6 +2,7 @@
 # member, queries this host's API server instead.
 # values: node prefix [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 # values: [port] [private] [kubeconfig] addresses...
+#   private   a directory that holds the client's key while this script runs
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/query_client.sh" %}
 {% include "host/lib/readyz.sh" %}

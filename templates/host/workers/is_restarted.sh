@@ -2,11 +2,11 @@
 # by this host's clock.
 # values: restarts how kubelet
 #   restarts   the directory of the step that restarts the worker
-#   how        reboot, services or pods
+#   how        what that step restarts: `reboot` (the host), `services`, or `pods` (the services and all pods)
 {% include "host/lib/pods.sh" %}
 start_ticks() { # PID: prints when the process started, in clock ticks since boot.
     stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
-    set -- ${stat##*) }
+    set -- ${stat##*) } # the fields after `PID (NAME)`; the 20th is the start time
     echo "${20}"
 }
 boot= began=
@@ -14,16 +14,17 @@ for started in "$restarts"/*/started; do
     if [ -e "$started" ]; then read -r boot _ began _ <"$started"; fi
 done
 [ -n "$began" ] || { echo "not restarted yet"; exit 1; }
-is_after_step() { # TICKS
+is_after_step() { # TICKS: succeeds if that time since boot is after the step began, or if the host has rebooted since.
     [ "$boot" != "$(cat /proc/sys/kernel/random/boot_id)" ] || [ "$1" -gt "$began" ]
 }
 if [ "$how" = reboot ]; then
-    # A container shares its machine's boot id, so only the start time of its first process reveals a reboot.
+    # If the host is a container, it shares its machine's boot id. Only the start time of its first process reveals a
+    # reboot.
     since=$(start_ticks 1)
     is_after_step "$since" || { echo "not rebooted yet"; exit 1; }
 else
     pid=$(systemctl show --property=MainPID -- "$kubelet")
-    if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then
+    if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then # `pid` is MainPID=NUMBER.
         echo "$kubelet is not back yet"
         exit 1
     fi

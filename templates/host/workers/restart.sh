@@ -1,7 +1,7 @@
 # Restarts a worker's services without a reboot, and optionally its pod containers.
 # values: [pods] units...
 #   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
-#   units   in the order in which they stop; starting the first one starts the others
+#   units   the units, in the order in which they stop; starting the first one starts the others
 {% include "host/lib/stop_containers.sh" %}
 if [ $# -gt 1 ]; then
     for unit; do systemctl stop "$unit" || exit 1; done
