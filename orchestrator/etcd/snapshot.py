@@ -25,7 +25,7 @@ from orchestrator.frozen import HashNumber
 
 _TRAILER_BYTES, _BLOCK_BYTES = 32, 512
 _PIECE_BYTES = 4 * 1024 * 1024
-_SAVE_AGAIN = "take another backup file, or copy this one again from where it was saved"
+_SAVE_AGAIN = "use another backup file, or copy this one again from where it was saved"
 _ALARMS = {1: "NOSPACE", 2: "CORRUPT"}
 
 

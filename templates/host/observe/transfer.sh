@@ -19,8 +19,8 @@ settings=$(${sshd:-false} -T -C "user=$login,host=localhost,addr=127.0.0.1" 2>/d
 setting() { echo "$settings" | grep -i "^$1 " | cut -d ' ' -f 2-; } # OpenSSH 10.4 prints names in mixed case
 file=$(setting authorizedkeysfile)
 file=${file%% *} # the first of the listed files
-case $file in *%h*) file=$home${file#*%h} ;; esac # Replace everything up to %h with the home directory.
-# Replace %u with the login: text before, login, text after.
+# Replace %h with the home directory and %u with the login: text before, replacement, text after.
+case $file in *%h*) file=${file%%%h*}$home${file#*%h} ;; esac
 case $file in *%u*) file=${file%%%u*}$login${file#*%u} ;; esac
 case $file in /*) ;; *) file=$home/$file ;; esac # A relative path starts at the home directory.
 if [ -z "$settings" ]; then
