@@ -5,7 +5,7 @@ notice the outage then keeps deleted objects and misses new ones. Sources: etcd 
 "Restoring with revision bump"; kubernetes/kubernetes issue 107457.
 
 Only the manual strategy, which restores with etcd's own tool, can bump. In the aided strategy, the distribution's agent
-(Kublr's) restores the data, and that agent cannot bump.
+restores the data, and that agent cannot bump.
 """
 
 from __future__ import annotations

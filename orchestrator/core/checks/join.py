@@ -1,7 +1,7 @@
 """Checks for `join`, which replaces one master's etcd member with a new member that copies the others' data.
 
 The checks find out whether the other members can accept a new member, and whether the old member needs replacing. The
-parameter ``aided`` is true if the distribution's agent (Kublr's) replaces the member instead of this program.
+parameter ``aided`` is true if the distribution's agent replaces the member instead of this program.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Checks for the manual strategy, in which this program restores the data with etcd's own tool.
 
-In the other strategy, `aided`, the distribution's agent (Kublr's) restores the data.
+In the other strategy, `aided`, the distribution's agent restores the data.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ class RestoreMethod:
     """The options that determine how a restore is carried out.
 
     Attributes:
-        strategy: `aided` if the distribution's agent (Kublr's) restores the data, or `manual` if this program restores
+        strategy: `aided` if the distribution's agent restores the data, or `manual` if this program restores
             it with etcd's own tool.
         brings_tool: Whether the checks ignore the restore tools on the masters, either because the operator supplies
             ``tool`` or because nothing is restored.

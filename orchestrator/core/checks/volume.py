@@ -1,7 +1,7 @@
 """Checks of a master's disks: whether the location of etcd's data is certain, and whether there is enough space.
 
 The data volume is the directory on the host that contains etcd's data. Two restore strategies exist: in `aided`, the
-distribution's agent (Kublr's) restores the data, and in `manual`, this program does so with etcd's own tool.
+distribution's agent restores the data, and in `manual`, this program does so with etcd's own tool.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ etcd preallocates one segment during the restore and another when it starts (etc
 def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if the location of etcd's data is uncertain, or if the data cannot be moved aside safely.
 
-    Source: Kublr's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
+    Source: the agent vendor's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
     """
     etcd = facts.member.config
     if etcd is None:

@@ -2,7 +2,7 @@
 
 An implementation does no I/O. It builds the commands for a host, and parses their output into facts.
 
-Some distributions (Kublr) have a vendor's agent: a service on each master that manages etcd and can restore its data on
+Some distributions have a vendor's agent: a service on each master that manages etcd and can restore its data on
 request. A restore that relies on the agent is called "aided". The parameter ``run`` is always the id of the restore, or
 similar operation, that is being planned.
 """

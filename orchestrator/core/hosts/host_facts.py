@@ -245,7 +245,7 @@ class MemberFacts:
         manifest_sha256: A checksum over the manifest or unit that configures etcd, for detecting a change after a plan
             was made.
         other_data: The path of the data volume according to a second source, for cross-checking ``config``.
-        other_source: The name of that second source, such as `kublr validate`; empty if there is none.
+        other_source: The name of that second source, such as the agent's `validate` command; empty if there is none.
         tools: The restore tools (etcdutl or etcdctl) that are available on the host.
         trust: The master's certificates, and the checksums and names of its keys.
         missing_certificates: The paths of etcd's certificate files that cannot be read.

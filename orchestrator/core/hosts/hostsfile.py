@@ -1,7 +1,7 @@
 """The hosts file entries that a master needs to reach its peers while cluster DNS is down.
 
-Source: Kublr's page "Backup and restore of etcd database", "Manually restoring a snapshot": the peers' names are
-not part of cluster DNS.
+Source: the agent vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot": the peers' names
+are not part of cluster DNS.
 """
 
 from __future__ import annotations

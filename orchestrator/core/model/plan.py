@@ -42,7 +42,7 @@ MIGRATED_FORMAT = 0
 Such a plan can be shown and its run can be undone, but the plan is never executed or stored.
 """
 StrategyName = Literal["aided", "manual"]
-"""Who restores the snapshot: Kublr's node agent (`aided`), or this tool with etcdutl (`manual`)."""
+"""Who restores the snapshot: the distribution's agent (`aided`), or this tool with etcdutl (`manual`)."""
 PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort", "rollback", "finish", "unlock"]
 """The command for which a plan was made. `workers` is `restart-workers`, and `schedule` is `backup schedule`."""
 

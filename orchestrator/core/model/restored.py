@@ -18,8 +18,8 @@ class RestoredState:
     Attributes:
         compacted_revision: The revision of the last compaction, or -1 if there was none.
         hash_kv: etcd's hash of all keys (HashKV) at ``revision``.
-        cluster_id: The expected cluster id. It is empty if Kublr's node agent does the restore, because the agent picks
-            the cluster token and the id is then unpredictable.
+        cluster_id: The expected cluster id. It is empty if the distribution's agent does the restore, because the agent
+            picks the cluster token and the id is then unpredictable.
     """
 
     revision: int

@@ -6,8 +6,8 @@ kind. Its id is the name and the host, for example `stop.hold/master-2`, `stop.u
 which steps have started there.
 
 A run is one execution of a plan. A claim is the file that reserves a master for one run. A hold (systemd drop-ins and a
-file) keeps stopped services from starting, even after a reboot. On Kublr, a file named restore.db schedules a restore
-for the next start of etcd's pod.
+file) keeps stopped services from starting, even after a reboot. On a distribution with an agent, a file named
+restore.db schedules a restore for the next start of etcd's pod.
 """
 
 from __future__ import annotations
@@ -59,11 +59,11 @@ class StepName(StrEnum):
     KEEP_ASIDE = "keep.aside"  # set the old data aside
     COMMIT_DISARM = "commit.disarm"  # rename a restore.db that an earlier run has left
     COMMIT_MEND = "commit.mend"  # copy the snapshot again if the host's copy is damaged
-    COMMIT_SCHEDULE = "commit.schedule"  # make Kublr's agent write restore.db
+    COMMIT_SCHEDULE = "commit.schedule"  # make the distribution's agent write restore.db
     COMMIT_PLACE = "commit.place"  # rename the restored data into place
     COMMIT_MEMBERS = "commit.members"  # remove a member from the cluster, and add it as a new member
     COMMIT_JOIN = "commit.join"  # run a temporary etcd that joins and copies the cluster's data
-    COMMIT_REINIT = "commit.reinit"  # tell Kublr's etcd pod to delete its data and rejoin
+    COMMIT_REINIT = "commit.reinit"  # tell the agent's etcd pod to delete its data and rejoin
     COMMIT_SET_TIMER = "commit.set-timer"  # install the timers of scheduled backups
     COMMIT_END_TIMER = "commit.end-timer"  # remove the timers of scheduled backups
     COMMIT_SWAP = "commit.swap"  # in a rollback, swap the current data for the old data

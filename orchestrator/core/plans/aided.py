@@ -1,8 +1,8 @@
-"""The aided strategy, in which this tool schedules a restore and Kublr's agent performs it when etcd's pod starts.
+"""The aided strategy, in which this tool schedules a restore and an agent performs it when etcd's pod starts.
 
-Kublr is "the vendor", and its agent is the service that manages each node. A restore is scheduled by leaving the
-snapshot as `restore.db` in etcd's data directory. A run is one execution of a plan. While the run works on the data, a
-hold (systemd drop-ins and a file) keeps the stopped services from starting.
+The agent is the distribution's service that manages each node, and "the vendor" is its maker (see ``distros``). A
+restore is scheduled by leaving the snapshot as `restore.db` in etcd's data directory. A run is one execution of a plan.
+While the run works on the data, a hold (systemd drop-ins and a file) keeps the stopped services from starting.
 
 Source: the vendor's page "Aided restoration of a snapshot".
 """

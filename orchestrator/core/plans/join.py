@@ -1,8 +1,8 @@
 """The plan that lets one new or failed member join the cluster and copy the data of the other members.
 
-The other members keep serving throughout. On Kublr, the plan asks Kublr's node agent to replace the member. On other
-distributions, the plan removes the member, sets its data aside, adds it again and starts it (see ``rejoin.py``). Only
-the joining member's own data is discarded, and the other members have a copy of that data.
+The other members keep serving throughout. If the distribution has an agent, the plan asks the agent to replace the
+member. On other distributions, the plan removes the member, sets its data aside, adds it again and starts it (see
+``rejoin.py``). Only the joining member's own data is discarded, and the other members have a copy of that data.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class JoinPlanner:
         return tuple(master for master in self._masters if master.name != self.host and master.facts.member.has_quorum)
 
     def _agent_phase(self) -> Phase:
-        """Return the phase in which Kublr's agent deletes the member's data and lets the member rejoin."""
+        """Return the phase in which the distribution's agent deletes the member's data and lets the member rejoin."""
         master = self._joining
         data = master.etcd.data
         values = {"state": master.state, "run": master.run, "data": data}

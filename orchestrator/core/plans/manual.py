@@ -1,14 +1,14 @@
 """The manual strategy: etcdutl restores into a directory beside the live data, and two renames swap it in.
 
-The strategy is fully automatic; its name comes from Kublr's documentation. The restored data is called "staged" until
-it is renamed into place. While the data is swapped, a hold (systemd drop-ins and a file) keeps the stopped services
-from starting.
+The strategy is fully automatic; its name comes from the documentation of the vendor whose agent `aided.py` uses. The
+restored data is called "staged" until it is renamed into place. While the data is swapped, a hold (systemd drop-ins and
+a file) keeps the stopped services from starting.
 
 The restore itself is the slow part, and happens while the old etcd still serves. Every run (one execution of a plan)
 has its own cluster token. If an old member starts again, it therefore has a different cluster id, and the restored
 members reject it (etcd 3.5, server/etcdserver/api/rafthttp/http.go).
 
-Sources: Kublr's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
+Sources: that vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
 
 from __future__ import annotations

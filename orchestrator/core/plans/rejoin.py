@@ -1,4 +1,4 @@
-"""The phases that rejoin a failed etcd member on distributions that, unlike Kublr, have no agent to do so.
+"""The phases that rejoin a failed etcd member on distributions that have no agent to do so.
 
 The phases remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
 Meanwhile a hold (systemd drop-ins and a file) keeps the master's services from starting. Most phases end with a

@@ -70,9 +70,9 @@ def make_strategy(
 ) -> Strategy:
     """Create the strategy that gets the snapshot's data into each master's etcd.
 
-    The `manual` strategy restores with etcd's own tool. The `aided` strategy leaves the restore to Kublr's node agent,
-    and ignores ``tool`` (an etcdutl binary that the operator supplies) and ``bump`` (an increase of etcd's revision).
-    ``origin`` is the location of the snapshot, if it is already on a master.
+    The `manual` strategy restores with etcd's own tool. The `aided` strategy leaves the restore to the distribution's
+    agent, and ignores ``tool`` (an etcdutl binary that the operator supplies) and ``bump`` (an increase of etcd's
+    revision). ``origin`` is the location of the snapshot, if it is already on a master.
     """
     if name == "manual":
         return ManualStrategy(snapshot, masters, run, tool, origin, bump)
@@ -117,8 +117,8 @@ class RestorePlanner:
             *self.phases_from_stop(),
         )
         expected = self.strategy.expected
-        # Kublr's agent might keep the old cluster id. An old member could then join the restored cluster, so no phase
-        # is allowed to continue without a master.
+        # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
+        # no phase is allowed to continue without a master.
         if not expected.cluster_id:
             return phases
         return mark_quorum_phases(

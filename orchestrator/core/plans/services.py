@@ -138,10 +138,10 @@ class ServicePlanner:
         return self._kill_step(StepName.DOWN_PROCESSES, master, title, values, grace_s, stopping_unit)
 
     def _supervised_data(self, machine: Master | ApiHost) -> dict[str, str]:
-        """Return the script value `data`, the data directory, on a Kublr master. Return no value on other hosts.
+        """Return the script value `data`, the data directory, on a master with an agent, and no value elsewhere.
 
-        Kublr runs a script of its own in etcd's container. That script works on the data directory, so the container
-        must be stopped as well as etcd.
+        A distribution with an agent runs a script of its own in etcd's container. That script works on the data
+        directory, so the container must be stopped as well as etcd.
         """
         return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 

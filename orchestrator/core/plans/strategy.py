@@ -1,7 +1,7 @@
 """The interface of a restore strategy, which decides how an etcd member gets the snapshot's data.
 
-The implementations are in `manual.py`, which uses etcd's own restore tool, and `aided.py`, which uses Kublr's node
-agent. A step is an action on a host, and a query is a read-only check.
+The implementations are in `manual.py`, which uses etcd's own restore tool, and `aided.py`, which uses the
+distribution's agent. A step is an action on a host, and a query is a read-only check.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The summary of a plan: the facts that it depends on, the data that is lost, and the estimated size and duration.
 
 Some of these depend on the restore strategy. The manual strategy restores with etcd's own tool before the outage. The
-aided strategy lets Kublr's node agent restore during the outage.
+aided strategy lets the distribution's agent restore during the outage.
 """
 
 from __future__ import annotations

@@ -58,7 +58,7 @@ class WorkerRestartPlanner:
     def phase(self) -> Phase:
         """Return the phase, with one step per host.
 
-        Kublr's documentation says that after a restore, "worker nodes also will need to be restarted".
+        The agent vendor's documentation says that after a restore, "worker nodes also will need to be restarted".
         """
         policy = self.inventory.policies.workers
         # Unreachable workers come last, so that their failure does not keep the others from restarting.

@@ -56,7 +56,7 @@ class Rehearsal:
 
     @property
     def aided_outage_s(self) -> float:
-        """The estimated outage of a real restore in which Kublr's agent restores all masters at once.
+        """The estimated outage of a real restore in which the distribution's agent restores all masters at once.
 
         With this strategy, called aided, three things happen during the outage: the old data is copied, the snapshot is
         handed to the agent, and the agent restores it. Each of these takes about as long as the rehearsed restore.

@@ -145,8 +145,8 @@ def _proof_lines(plan: Plan) -> Lines:
 def _id_lines(plan: Plan) -> Lines:
     """Return the line with the expected cluster and member ids.
 
-    The ids are certain only if the plan chooses the cluster token. In an aided restore, Kublr's agent restores the
-    data, and Kublr does not document which token the agent uses.
+    The ids are certain only if the plan chooses the cluster token. In an aided restore, the distribution's agent
+    restores the data, and the vendor does not document which token the agent uses.
     """
     if not plan.facts:
         return ()

@@ -32,7 +32,7 @@ class RehearsalDocument(Document):
         restore_s: How long the restore took.
         start_s: How long etcd then took to respond.
         manual_outage_s: The estimated outage of a real restore with etcd's own tool (the manual strategy).
-        aided_outage_s: The estimated outage of a real restore by Kublr's agent (the aided strategy).
+        aided_outage_s: The estimated outage of a real restore by the distribution's agent (the aided strategy).
         api: The result of the API server check, or null if no API server was started.
     """
 

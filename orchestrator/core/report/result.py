@@ -69,7 +69,7 @@ def result_lines(
 def _same_id_warning(plan: Plan, result: RunResult) -> str:
     """Return a warning not to start a member on the old data if the new cluster has the same id as the old one.
 
-    The ids are equal if Kublr's agent did the restore and reused the old cluster token.
+    The ids are equal if the distribution's agent did the restore and reused the old cluster token.
     """
     old_ids = {master.cluster_id for master in plan.facts if master.cluster_id}
     old_ids |= set() if plan.token else {plan.predicted_ids.cluster}

@@ -63,7 +63,8 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     options += without_options(plan)
     options += [word for member in plan.inventory.gone for word in ("--gone", member)]
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
-    # Restore with etcdutl. Kublr's agent (the aided strategy) may just have failed, and needs a majority of masters.
+    # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of
+    # masters.
     if plan.kind == "restore" or plan.inventory.left_out:
         options += ["--strategy", "manual"]
     return suggest_command("restore", *options)
