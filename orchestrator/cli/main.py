@@ -31,7 +31,9 @@ app = typer.Typer(
     rich_markup_mode=None,  # rich's help formatter takes twice as long to import as all other modules together
     context_settings={"max_content_width": 120, "help_option_names": ["-h", "--help"]},
     add_completion=True,
-    suggest_commands=False,  # `CommandGroup` suggests only commands that change nothing
+    # Typer would suggest any command after a typo. `LazyGroup` inherits its own suggestions from `CommandGroup`,
+    # which offers only commands that change nothing.
+    suggest_commands=False,
     cls=LazyGroup,
 )
 

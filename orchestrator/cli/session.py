@@ -43,7 +43,8 @@ async def connect(
         confirm: The value of `--confirm`. If given, it must be the cluster's name.
         master: A host on which the command will act. If given, it must be a master.
         workers_later: Whether to postpone connecting to the workers.
-        late: Masters that a resumed run skips temporarily, and that catch up afterwards (`--late`).
+        late: Masters to skip when an interrupted restore is continued (`--late`). They run the steps that they missed
+            later, when the other masters already serve.
     """
     from orchestrator.adapters.config.inventory_file import load_inventory
     from orchestrator.adapters.screen.reporters import make_reporter
@@ -88,7 +89,7 @@ async def with_optional_snapshot(
 def open_standalone_snapshot(
     snapshot: str, inventory: Path | None, *, quiet: bool
 ) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
-    """Open a snapshot for a command that needs no cluster. This connects to hosts only if one of them has the file."""
+    """Open a snapshot for a command that needs no cluster. Connect only if ``snapshot`` names a path on a host."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.sources.access import standalone_snapshot
 

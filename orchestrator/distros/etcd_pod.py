@@ -23,7 +23,7 @@ class StaticPodEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a static pod, as kubeadm installs it."""
 
     def query_values(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
+        """Return the manifest directory, in which `observe/host.sh` looks for etcd's static pod."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:

@@ -4,8 +4,10 @@ kubespray, for example, runs etcd as a unit and the API servers as static pods. 
 on which parts a distribution has.
 
 A host's facts come from two read-only scripts. The first query, `observe/host.sh`, finds out how etcd and the control
-plane are installed. The second query examines the data volume that the first one found. A parameter ``run`` is the id
-of a restore. An agent is a vendor's own binary that manages etcd; only Kublr has one.
+plane are installed. The second query examines the data volume that the first one found.
+
+An agent is a vendor's own binary that manages etcd; only Kublr has one. Methods that take ``run`` expect the id of the
+restore in that parameter.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ class EtcdSetup(Protocol):
     """How etcd is installed on a master."""
 
     aided: bool
-    """Whether a vendor's agent can do the restore."""
+    """Whether the `aided` strategy, in which a vendor's agent restores, is available. A plan need not use it."""
 
     def query_values(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
@@ -46,7 +48,10 @@ class EtcdSetup(Protocol):
         ...
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the groups of units that run only etcd, which a restore stops and keeps stopped."""
+        """Return the systemd units that run only etcd. A restore stops these units and keeps them stopped.
+
+        The units of one group are stopped by one command, and the groups are stopped in order.
+        """
         ...
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -85,7 +90,10 @@ class ControlPlaneSetup(Protocol):
     """Whether API servers may run on hosts that have no etcd member."""
 
     controller_ports: tuple[int, ...]
-    """The ports of controller-manager and scheduler, or nothing if stopping a unit stops both processes."""
+    """The ports that must be closed before controller-manager and scheduler count as stopped.
+
+    Empty if stopping a unit ends both processes, because the unit's state then shows that they have stopped.
+    """
 
     def query_values(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this host's API server."""
@@ -100,11 +108,14 @@ class ControlPlaneSetup(Protocol):
         ...
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the groups of units to stop after etcd's own units, in stop order."""
+        """Return the control plane's groups of units to stop in the same phase as etcd, in stop order.
+
+        The result excludes etcd's own units. ``ComposedDistro`` stops those first.
+        """
         ...
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return the unit that stops the containers of static pods, or an empty string if there is none."""
+        """Return kubelet's unit if kubelet is what stops the static pods, otherwise an empty string."""
         ...
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -149,7 +160,7 @@ class ComposedDistro:
 
     @property
     def aided(self) -> bool:
-        """Whether a vendor's agent can do the restore."""
+        """Whether the `aided` strategy, in which a vendor's agent restores, is available. A plan need not use it."""
         return self.etcd.aided
 
     @property
@@ -159,13 +170,17 @@ class ComposedDistro:
 
     @property
     def controller_ports(self) -> tuple[int, ...]:
-        """The ports of controller-manager and scheduler, or nothing if stopping a unit stops both processes."""
+        """The ports that must be closed before controller-manager and scheduler count as stopped.
+
+        Empty if stopping a unit ends both processes, because the unit's state then shows that they have stopped.
+        """
         return self.control.controller_ports
 
     def host_query(self, host: Host) -> Script:
-        """Return the first query. It looks for etcd and for the control plane only if the host's role has them."""
-        # Always query Docker's units. The runtime is unknown at the first query but known at later ones. A saved plan
-        # is checked by comparing their outputs, so the output must not depend on the runtime.
+        """Return the first query. It skips etcd on hosts without a member, and the control plane on workers."""
+        # This query runs before the host's container runtime is known, and again afterwards. Before a plan from a file
+        # is executed, the facts that it was made from are compared with fresh ones, so both queries must list the same
+        # units. A CRI runtime, such as containerd, is therefore always queried as if it were Docker.
         docker = host.units.model_copy(update={"runtime": DOCKER})
         probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
         units = tuple(
@@ -206,7 +221,7 @@ class ComposedDistro:
         return self.control.units_stopped_before_etcd(host)
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return etcd's own units, followed by the groups of units to stop after them."""
+        """Return all groups of units to stop in the same phase as etcd: etcd's own, then the control plane's."""
         etcd = self.etcd.etcd_units(host) if host.role in MEMBER_ROLES else ()
         return (*etcd, *self.control.units_stopped_with_etcd(host))
 
@@ -221,7 +236,7 @@ class ComposedDistro:
         return common.move_manifests_script("down/pods.sh", host, run, *files) if files else None
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return the unit that stops the containers of static pods, or an empty string."""
+        """Return kubelet's unit if kubelet is what stops the static pods, otherwise an empty string."""
         return self.control.pod_supervisor_unit(host)
 
     def restore_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:

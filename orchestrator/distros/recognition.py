@@ -13,7 +13,7 @@ from orchestrator.errors import RefusedError
 def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
     """Return the name of a master's distribution, such as `kubeadm`.
 
-    ``facts_by_distro`` has the same master's facts once for each distribution, as read with that distribution's parser.
+    ``facts_by_distro`` maps each distribution's name to the facts that its parser read from this master.
 
     Raises RefusedError if the host has no etcd member. The message says where etcd runs, if the host's API server
     reveals that.

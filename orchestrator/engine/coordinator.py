@@ -152,7 +152,7 @@ class Coordinator:
         await self._stragglers.write_markers()
         missed = missed_phases(self.plan, records)
         await self._run_phases(phase for phase in missed if without_late(phase, self._stragglers.hosts).steps)
-        self._recorder.caught_up()
+        self._recorder.discard_etcd_stop_time()
         await self._run_phases(self.plan.phases[next_phase(self.plan, records) :])
         self._stragglers.require_none_late()
         return self.result
@@ -201,7 +201,7 @@ class Coordinator:
             await self._run_rolling(phase)
         else:
             await self._run_steps(phase)
-        self._recorder.steps_ended(phase, started_at_s)
+        self._recorder.record_operator_wait(phase, started_at_s)
         if waits_for_operator(phase):
             self._runner.must_recheck = True
         self._raise_if_stop_requested()

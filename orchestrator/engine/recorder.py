@@ -15,32 +15,40 @@ from orchestrator.ports import Clock
 
 
 class ResultRecorder:
-    """Writes an attempt's timings and proof to its result. The coordinator calls each method at the matching event."""
+    """Writes an attempt's timings and proof to its result. The coordinator calls the methods as the plan runs."""
 
     def __init__(self, result: RunResult, clock: Clock) -> None:
         self._result, self._clock = result, clock
         self._was_up = False
 
     def attempt_started(self) -> None:
-        """Remember whether an earlier attempt has ended the outage. Restoring a late master does not prolong it."""
+        """Remember whether an earlier attempt has ended the outage.
+
+        If so, this attempt restores only late masters while the others serve, and must not move the outage's end.
+        """
         self._was_up = self._result.up_at_s is not None
 
-    def caught_up(self) -> None:
-        """Discard etcd's stop time after late masters have caught up on the phases that they missed.
+    def discard_etcd_stop_time(self) -> None:
+        """Discard the time at which etcd stopped, so that the result does not understate how long etcd was down.
 
-        That time applies only to the late masters. On the other masters, etcd stopped in an earlier attempt.
+        The late masters have just run the phases that they missed, which recorded when their own etcd stopped. On the
+        other masters, etcd stopped in an earlier attempt.
         """
         self._result.etcd_down_at_s = None
 
-    def steps_ended(self, phase: Phase, started_at_s: float) -> None:
-        """Exclude the time spent waiting for the operator from the outage."""
+    def record_operator_wait(self, phase: Phase, started_at_s: float) -> None:
+        """Add the duration of the phase's steps to the paused time, if the phase waits for the operator.
+
+        Paused time is excluded from the outage. The coordinator calls this after the steps, before the phase's barrier.
+        """
         if waits_for_operator(phase):
             self._result.paused_s += self._clock.monotonic() - started_at_s
 
     def barrier_passed(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
         """Record when etcd went down or came back. The barrier is the check at the end of a phase.
 
-        The stop phase gives the first time. The start phase gives the second time, and also the proof.
+        etcd is down when the stop phase passes its barrier, and back when the start phase does. The start phase's
+        barrier also supplies the proof.
         """
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s
@@ -48,6 +56,9 @@ class ResultRecorder:
             self._result.proof, self._result.etcd_up_at_s = verdict.proof, at_s
 
     def phase_ended(self, phase: Phase) -> None:
-        """Record the end of the outage when etcd is verified, and move it later when the API servers are ready."""
+        """Record the end of the outage.
+
+        The start phase sets the time once etcd is verified. The API phase overwrites it once the API servers are ready.
+        """
         if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
             self._result.up_at_s = self._clock.monotonic()

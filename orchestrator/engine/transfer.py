@@ -24,7 +24,7 @@ from orchestrator.ports import FileDistributor, Progress, PushSource, TransferJo
 MAX_TRIES = 8
 """How many chains a host may join before its transfer fails."""
 BATCH_DELAY_S = 0.05
-"""How long to wait for more hosts before starting chains, so that hosts that ask at about the same time share one."""
+"""How long to delay new chains, so that hosts that become ready for the file at about the same time share a chain."""
 QUERY_WAIT_S = 10.0
 """How long new chains wait for a host that has not yet reported how much of the file it has.
 
@@ -61,7 +61,8 @@ class Transfers:
     Attributes:
         relay: The order of the masters, and the links that can be used between them.
         distributor: Runs the chains on the hosts.
-        attempt: The name by which the hosts know this process.
+        attempt: The id of this process, by which hosts tell it from other processes that executed the plan. Retrying a
+            transfer does not change the id.
         note: Reports a problem to the operator.
     """
 
@@ -152,7 +153,8 @@ class Transfer:
                     failed_senders.append(previous.sender)
                 else:
                     failed_senders.clear()
-                # Blame the sender only for a second failure: the laptop's own connection may have caused the first.
+                # The laptop controls each chain over SSH, so a break in the laptop's connection also fails a try
+                # between two masters. Blame the sender only after a second failure.
                 if len(failed_senders) > 1:
                     self.disable_link(failed_senders[-1], host, _NO_INTACT_DATA)
                     self.failed_links |= {link for link in self.relay.pairs if link[0] == failed_senders[-1]}

@@ -78,18 +78,19 @@ class SnapshotFacts(_Model):
 
     Attributes:
         hashed: Whether the file ends with a sha256 trailer.
-        revision: The revision that a member serves after the restore. It is the highest of the last entry's revision,
-            the compacted revision, and 1.
+        revision: The revision that a member serves after the restore. It equals
+            `max(last_entry_revision, compacted_revision, 1)`.
         hash_kv: The HashKV that a restored member reports at ``revision``. It is valid until the member compacts past
-            ``compacted_revision``. If ``revision`` itself is compacted, request the hash at revision 0, which means the
-            current revision.
+            ``compacted_revision``. etcd refuses to hash a compacted revision. If ``revision`` is compacted, a member
+            reports this hash only when it is asked for its current revision (written as 0).
         live_keys: The number of keys that are not deleted.
         term: The Raft term; None if an etcd before 3.5 saved the snapshot.
         consistent_index: The index of the last Raft entry that was applied to the database.
-        stored_with: For each resource, the encryption keys (`PROVIDER NAME`) with which its objects are encrypted at
-            rest. The entry `identity` means that some objects are unencrypted.
-        secret_keys: The encryption keys of Secrets only. Plans of older releases have this field but not
-            ``stored_with``.
+        stored_with: For each resource, the labels of the keys that encrypt its objects at rest. A label is the provider
+            and the key's name, such as `aescbc key1`, and holds no key material. The entry `identity` means that some
+            objects are unencrypted.
+        secret_keys: The labels of the encryption keys of Secrets only, not etcd keys. Plans of older releases have this
+            field but not ``stored_with``.
         auth_enabled: Whether etcd's own authentication is on.
     """
 
@@ -206,7 +207,9 @@ def check_size(buffer: memoryview) -> None:
 
 
 def read_body(body: memoryview, *consumers: live.KeyConsumer) -> ParsedSnapshot:
-    """Read a file without its trailer. ``read_snapshot`` fills in the size, the sha256 and ``hashed``.
+    """Parse the body of a snapshot: the file's bytes, minus the sha256 trailer if the file has one.
+
+    ``read_snapshot`` fills in the size, the sha256 and ``hashed``.
 
     Raises ``CorruptError``, or ``SnapshotError`` for a bbolt file that etcd did not write.
     """

@@ -1,7 +1,7 @@
 """Verify a snapshot file, and report every fault with its position.
 
 `read_snapshot` refuses a file at the first fault. This module reads every reachable page, records and skips damage,
-and counts what is still readable. An operator who has only one file needs that information.
+and counts what is still readable. An operator with no other backup to fall back on needs that information.
 
 Source: bbolt v1.4.3 tx_check.go (what its own check examines), node.go (rebalance); etcd v3.6.14
 server/storage/mvcc/revision.go.
@@ -90,8 +90,9 @@ class _Walk:
     """One pass over all pages.
 
     Attributes:
-        valid_keys: The keyspace, if all its entries were read without error. Then only its tree is left to check.
-        hashed_bytes: The progress that hashing the file has already reported.
+        valid_keys: The keyspace, if `_read_strictly` has already read all its entries without error; otherwise None. If
+            it is set, this pass checks only the B+tree pages that hold the entries.
+        hashed_bytes: The offset from which this pass counts its progress: the bytes reported while the file was hashed.
         entered: One byte per page, set once the page has been visited.
         entries: The number of readable key revisions so far.
         revision: The newest of those revisions.
@@ -223,7 +224,7 @@ def verify(
 
 
 def _read_strictly(body: memoryview) -> keyspace.Keyspace | CorruptError | SnapshotError:
-    """Read the file as `read_snapshot` does, then every value. Return the keyspace, or the first error."""
+    """Parse the file as `read_snapshot` does, then check every value. Return the keyspace, or the first error."""
     try:
         keys = read_body(body).keys
         live.check_values(keys)

@@ -22,6 +22,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
             content = file.read(limit_bytes + 1)
     except OSError as error:
         if isinstance(error, FileNotFoundError) and description == "inventory":
+            # Offer two remedies: pass an existing inventory with -i, or let `init` generate one.
             raise UsageError(
                 f"no inventory {path}: name one with -i, or write one: orchestrator init USER@MASTER",
                 suggest_external("orchestrator", "init", "--help"),

@@ -67,7 +67,10 @@ class Pusher:
         self._try_numbers = itertools.count(1)
 
     async def push(self, progress: Progress | None) -> ActionOutcome:
-        """Push the file and return the outcome. Failures of the target host or the source host are not raised."""
+        """Push the file and return the outcome.
+
+        An SSH failure is returned as an outcome, not raised. So is a read error if the file comes from another host.
+        """
         try:
             if isinstance(self._source, BytesSource) and (text := self._source.inline_text):
                 return await self._store_text(text)
@@ -136,7 +139,7 @@ class Pusher:
             # The receiving process was killed or its partial file is gone, because a newer upload has taken over.
             # The next try finds out more when it calls the shell function `part`.
             raise self._shell.unreachable_error(f"the receiver exited with status {exit_code}")
-        return write_failure(exit_code, stderr) if exit_code else None
+        return failed_write_outcome(exit_code, stderr) if exit_code else None
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
         """Send the source until it ends or the receiver stops reading. The receiver's exit status then says why."""
@@ -173,7 +176,7 @@ async def call_part_function(
     try:
         return parse_upload_state(output.text)
     except ValueError:
-        return write_failure(output.exit_code, output.stderr)
+        return failed_write_outcome(output.exit_code, output.stderr)
 
 
 async def count_verified_bytes(source: PushSource, part: PartialUpload) -> int:
@@ -183,8 +186,8 @@ async def count_verified_bytes(source: PushSource, part: PartialUpload) -> int:
     return part.size_bytes if await source.sha256(part.size_bytes) == part.sha256 else 0
 
 
-def write_failure(exit_code: int | None, stderr: bytes) -> ActionOutcome:
-    """Return the failed outcome that describes a write error on the host, with the host's error message."""
+def failed_write_outcome(exit_code: int | None, stderr: bytes) -> ActionOutcome:
+    """Return the outcome of a host command that failed to write the file, or whose output cannot be parsed."""
     message = stderr.decode("utf-8", "replace").strip()
     reason = "the disk is full" if "No space left" in message else (message or f"exit status {exit_code}")
     return ActionOutcome(ActionResult.FAILED, exit_code, log=message, detail=reason)

@@ -23,7 +23,7 @@ import asyncssh
 from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
 from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
 from orchestrator.adapters.ssh.connection import SshError
-from orchestrator.adapters.ssh.push import PushTarget, call_part_function, write_failure
+from orchestrator.adapters.ssh.push import PushTarget, call_part_function, failed_write_outcome
 from orchestrator.adapters.ssh.ready_shells import Process
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import read_lines_as_words, wait_and_read_stderr
@@ -181,7 +181,7 @@ class SshChainTransfer:
         log.info("%s: %s", host, message or "the receiver has exited")
         if "No space left" in message:
             await self._call_part_function(host, "drop")
-            self.observer.on_finished(host, write_failure(None, stderr))
+            self.observer.on_finished(host, failed_write_outcome(None, stderr))
 
     def _receiver_variables(self, host: str) -> dict[str, object]:
         """Return the shell variables for `take`, the function of relay.sh that receives and forwards the file."""

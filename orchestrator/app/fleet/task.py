@@ -25,7 +25,8 @@ class ClusterTask(Frozen):
     Attributes:
         inventory: The path of the cluster's inventory.
         policy: Where the cluster's backups are stored, and how new ones are taken.
-        zone: If set, only a Dask worker in this zone may run the task.
+        zone: Restricts where the task runs if tasks are distributed with the Dask library: only a Dask worker process
+            that is labelled with this zone may take it. If empty, any such process may.
         etcd: The directory with etcd's binaries, for the `rehearse` action. If empty, the PATH is searched.
     """
 

@@ -1,8 +1,8 @@
 """The `rehearse --on HOST` command: restore a snapshot into a temporary etcd on a host, and verify what it serves.
 
-A host keeps the files of each run, such as a restore, in one directory, and lets only the newest attempt (process) work
-on that run. All rehearsals on a host count as attempts of the same run. Each rehearsal therefore locks out the earlier
-ones, and deletes their leftovers.
+A run is one operation, such as a restore. An attempt is one process that works on a run. A host keeps one directory for
+each run, and lets only the newest attempt use that directory. All rehearsals on a host count as attempts of the same
+run. Each rehearsal therefore locks out the earlier ones, and deletes their leftovers.
 
 Once a rehearsal has started, it does not depend on the laptop: it ends within its time limit and deletes the uploaded
 files.
@@ -112,7 +112,7 @@ def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] 
 async def _prepare(
     workdir: _RemoteWorkdir, facts: SnapshotFacts, host_values: ScriptValues, binaries: RehearsalBinaries
 ) -> None:
-    """Upload the binaries. The host then checks the binaries, its free disk space and its free memory.
+    """Upload the binaries, then check that the host can run them and has enough free disk space and memory.
 
     Raises OrchestratorError.
     """
@@ -185,9 +185,10 @@ async def _connect_host(cluster: Cluster, host: str) -> Remote:
 
 
 async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiServerFacts]:
-    """Return the script values that locate the host's own etcd and API server, and the facts of that API server.
+    """Return a pair: variables for the rehearsal's shell scripts, and the facts of the host's own API server.
 
-    A value is empty if the host lacks that component. Raises LockedError if an unfinished run has reserved the host.
+    The variables hold the member directory of the host's own etcd and the port of its API server. A variable is empty
+    if the host lacks that component. Raises LockedError if an unfinished run has reserved the host.
     """
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
         return {}, ApiServerFacts(is_installed=False)

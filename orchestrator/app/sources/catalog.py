@@ -140,6 +140,7 @@ async def _list_scheduled_backups(
     try:
         return await list_backups_at(location, cluster, cluster.inventory.cluster)
     except UsageError as error:
+        # The error's message starts with the host's name, which completes the phrase.
         _warn_skipped(cluster, [f"the backups on {error.message}"] if is_expected else [])
         return ()
 

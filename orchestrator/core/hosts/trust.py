@@ -36,13 +36,15 @@ def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """A master's certificates and keys, on which peer connections, tokens and encrypted Secrets depend.
+    """A description of a master's etcd certificates, shared credential files and encryption-at-rest settings.
+
+    Peer connections, tokens and encrypted Secrets depend on these. The class holds no key material.
 
     Attributes:
         certificates: etcd's certificates.
         files: The sha256 of each file that all masters must share, by path.
-        encryption_keys: `PROVIDER NAME` of each encryption key, never the key itself; None if the API server has no
-            encryption configuration.
+        encryption_keys: The provider and the name of each encryption key, such as `aescbc key1`; None if the API server
+            has no encryption configuration.
         encryption: The entries of the encryption configuration; None if they cannot be read.
     """
 
@@ -60,7 +62,8 @@ class StartRequirements:
         certificates: The certificates that kubelet and the control plane use, other than etcd's own.
         unknown_images: The images whose presence could not be checked.
         servers: Pairs of a kubeconfig's path and an API server URL in that kubeconfig.
-        logins: Pairs of a kubeconfig's path and the reason why it cannot be used. The reason is empty if it works.
+        logins: Whether each kubeconfig can be used to log in to the API server, as pairs of its path and its problem.
+            The problem is an empty string if the kubeconfig works.
     """
 
     certificates: tuple[Certificate, ...] = ()

@@ -1,6 +1,6 @@
 """Compare the HashKV values of several etcd members.
 
-Each member reports two hashes: one at its newest revision, and one at that revision rounded down
+Each member reports two hashes: one at its newest revision, and one at that revision rounded down to a multiple of 100
 (`templates/host/lib/hashkv.sh`). While clients are writing, each member is usually at a different newest revision when
 it is queried. The rounded revision gives the members a common point of comparison.
 """
