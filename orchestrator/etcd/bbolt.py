@@ -79,6 +79,13 @@ def _parse_meta(buffer: memoryview, page_offset: int) -> MetaPage | None:
     return MetaPage(page_size, root, pages, transaction, None if freelist == _NO_FREELIST else freelist)
 
 
+def encode_meta_page(page_id: int, meta: MetaPage) -> bytes:
+    """Return page 0 or 1 of a file without a freelist."""
+    fields = (_MAGIC, _VERSION, meta.page_size, 0, meta.root, 0, _NO_FREELIST, meta.pages, meta.transaction)
+    checksum = _fnv1a(memoryview(_META.pack(*fields, 0))[:-8])
+    return (PAGE_HEADER.pack(page_id, _META_PAGE, 0, 0) + _META.pack(*fields, checksum)).ljust(meta.page_size, b"\0")
+
+
 def _fnv1a(data: memoryview) -> int:
     """Return the 64-bit FNV-1a hash, as Go's hash/fnv computes it."""
     digest = 0xCBF29CE484222325
@@ -87,13 +94,13 @@ def _fnv1a(data: memoryview) -> int:
     return digest
 
 
-_LEAF = struct.Struct("<IIII")  # flags, position, key size, value size
-LEAF_HEADER_BYTES = _LEAF.size  # the size of the header of one element in a leaf
-_BRANCH = struct.Struct("<IIQ")  # position, key size, page id
-_BUCKET = struct.Struct("<QQ")  # root page id, sequence
-_BRANCH_PAGE, _LEAF_PAGE, _FREELIST_PAGE = 0x01, 0x02, 0x10
+LEAF = struct.Struct("<IIII")  # flags, position, key size, value size
+LEAF_HEADER_BYTES = LEAF.size  # the size of the header of one element in a leaf
+BRANCH = struct.Struct("<IIQ")  # position, key size, page id
+BUCKET = struct.Struct("<QQ")  # root page id, sequence
+BRANCH_PAGE, LEAF_PAGE, _META_PAGE, _FREELIST_PAGE = 0x01, 0x02, 0x04, 0x10
 _COUNT_OVERFLOW = 0xFFFF  # this count in a freelist's header means that its first 8 bytes hold the real count
-_BUCKET_FLAG = 0x01
+BUCKET_FLAG = 0x01
 MAX_DEPTH = 32  # a deeper tree counts as corrupt
 _MAX_BUCKETS = 64  # bounds the work on a hostile file; etcd 3.6 has 10
 
@@ -139,12 +146,12 @@ class Page(NamedTuple):
     @property
     def is_leaf(self) -> bool:
         """Whether the page holds keys and values."""
-        return bool(self.flags & _LEAF_PAGE)
+        return bool(self.flags & LEAF_PAGE)
 
     @property
     def is_branch(self) -> bool:
         """Whether the page holds references to other pages."""
-        return bool(self.flags & _BRANCH_PAGE)
+        return bool(self.flags & BRANCH_PAGE)
 
     def corruption_error(self, what: str) -> CorruptError:
         """Return an error that names this page and its offset."""
@@ -212,7 +219,7 @@ class Database:
         for page in self.leaves(name):
             offset = page.offset
             for flags, start, middle, end in leaf_offsets(page):
-                if flags & _BUCKET_FLAG:
+                if flags & BUCKET_FLAG:
                     raise page.corruption_error(f"a bucket inside bucket {name!r}: etcd never creates one")
                 yield offset + start, offset + middle, offset + end
 
@@ -236,7 +243,7 @@ class Database:
             page_id, depth = pending.pop()
             try:
                 page = self._pages.visit(page_id, visited)
-                if not page.flags & _LEAF_PAGE:
+                if not page.flags & LEAF_PAGE:
                     pending += [(child, depth + 1) for _, _, child in branch_offsets(page, depth)][::-1]
                     continue
                 if self._skipped is not None:
@@ -252,10 +259,10 @@ class Database:
 def top_level_buckets(page: Page) -> Iterator[Bucket]:
     """Yield the buckets that are listed in a leaf of the root bucket. Raises ``CorruptError``."""
     for flags, start, middle, end in leaf_offsets(page):
-        if not flags & _BUCKET_FLAG or end - middle < _BUCKET.size:
+        if not flags & BUCKET_FLAG or end - middle < BUCKET.size:
             raise page.corruption_error("an entry of the root bucket is not a bucket")
-        root, _ = _BUCKET.unpack_from(page.view, middle)
-        inline = middle + _BUCKET.size
+        root, _ = BUCKET.unpack_from(page.view, middle)
+        inline = middle + BUCKET.size
         yield Bucket(bytes(page.view[start:middle]), root, page.view[inline:end], page.offset + inline)
 
 
@@ -288,7 +295,7 @@ def leaf_headers(page: Page) -> Iterator[tuple[int, ...]]:
 
     Raises ``CorruptError`` if the headers do not fit on the page.
     """
-    return _elements(page, _LEAF)
+    return _elements(page, LEAF)
 
 
 def _elements(page: Page, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
@@ -312,21 +319,21 @@ def branch_offsets(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
     """
     if not page.is_branch or depth >= MAX_DEPTH:
         raise page.corruption_error(f"flags {page.flags:#x} at depth {depth} are neither branch nor leaf")
-    limit, element, free = len(page.view), PAGE_HEADER.size, PAGE_HEADER.size + page.elements * _BRANCH.size
-    for position, key_size, child in _elements(page, _BRANCH):
+    limit, element, free = len(page.view), PAGE_HEADER.size, PAGE_HEADER.size + page.elements * BRANCH.size
+    for position, key_size, child in _elements(page, BRANCH):
         start = element + position
         end = start + key_size
         if start != free or end > limit:
             raise page.corruption_error(_describe_misplacement(element, start, end, free, limit))
         yield start, end, child
-        element += _BRANCH.size
+        element += BRANCH.size
         free = end
 
 
 def leaf_key(page: Page, index: int) -> bytes:
     """Return the key at ``index`` of a leaf that ``leaf_offsets`` has validated."""
     element = PAGE_HEADER.size + index * LEAF_HEADER_BYTES
-    _, position, size, _ = _LEAF.unpack_from(page.view, element)
+    _, position, size, _ = LEAF.unpack_from(page.view, element)
     return bytes(page.view[element + position : element + position + size])
 
 
@@ -348,8 +355,8 @@ def leaf_offsets(page: Page) -> list[tuple[int, int, int, int]]:
     """
     places: list[tuple[int, int, int, int]] = []
     add, limit = places.append, len(page.view)
-    element, free = PAGE_HEADER.size, PAGE_HEADER.size + page.elements * _LEAF.size
-    for flags, position, key_size, value_size in _elements(page, _LEAF):
+    element, free = PAGE_HEADER.size, PAGE_HEADER.size + page.elements * LEAF.size
+    for flags, position, key_size, value_size in _elements(page, LEAF):
         start = element + position
         middle = start + key_size
         end = middle + value_size

@@ -76,6 +76,10 @@ class Keyspace:
         """The number of revisions and tombstones."""
         return len(self.marks)
 
+    def live_ordinals(self) -> Iterator[int]:
+        """Yield the ordinal of every live entry, oldest first."""
+        return compress(range(self.entries), self.marks.translate(_IS_KEPT))
+
     def live_offsets(self) -> Iterator[tuple[int, int]]:
         """Yield the start and end offset of every live entry, oldest first."""
         return compress(zip(self.starts, self.ends, strict=True), self.marks.translate(_IS_KEPT))

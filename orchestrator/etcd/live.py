@@ -54,6 +54,12 @@ def read_value(pair: memoryview) -> bytes:
     return keyspace.read_field(pair, _VALUE)
 
 
+def may_have_lease(pair: memoryview) -> bool:
+    """Return False if an mvccpb.KeyValue ends with its value. The lease is the only field that can follow."""
+    header = _match_value_header(pair, 0, len(pair))
+    return not header or header.end() + _length(header[1]) < len(pair)
+
+
 def check_values(keys: keyspace.Keyspace) -> None:
     """Raise ``CorruptError`` if the value of any entry cannot be read."""
     buffer = keys.buffer

@@ -19,15 +19,17 @@ from itertools import chain
 
 from crc32c import crc32c
 
+from orchestrator.etcd import wire
 from orchestrator.etcd.wire import WireError, integer, nested
 
-_FRAME_BYTES = 8
-_MAX_RECORD_BYTES = 32 << 20
+FRAME_BYTES = 8
+MAX_RECORD_BYTES = 32 << 20
 """A greater length means a torn frame: etcd accepts requests of 1.5 MiB, and advises against more than 10 MiB."""
 _MAX_TORN_BYTES = 4096
 """A disk may have written the page after a torn one."""
-_METADATA, _ENTRY, _STATE, _CRC = 1, 2, 3, 4
-_NAME = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal")
+METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
+"""The types of records."""
+_NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
 
 class WalError(ValueError):
@@ -66,22 +68,25 @@ def read_wal_end(name: str, pieces: Iterable[bytes]) -> WalEnd:
     match = _NAME.fullmatch(name)
     if not match:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
-    end = WalEnd(index=int(match[1], 16) - 1)
+    end = WalEnd(index=int(match[2], 16) - 1)
     unread, pieces = bytearray(), iter(pieces)
     for record, frame_bytes in _records(pieces, unread):
         if (following := _advance(end, record, frame_bytes)) is None:
             break
         end = following
-    end = replace(end, is_damaged=_has_more(unread, pieces))
+    end = replace(end, is_damaged=has_data_after_tear(unread, pieces))
     if not end.state_term:
         raise WalError(f"{name} has no state of a member")
     return end if end.term else replace(end, term=end.state_term)  # a new file, without an entry yet
 
 
-def _has_more(unread: bytearray, pieces: Iterable[bytes]) -> bool:
-    """Return whether the log goes on far beyond the first bad frame. A crash tears only the last write."""
+def has_data_after_tear(unread: bytearray | memoryview, pieces: Iterable[bytes]) -> bool:
+    """Return whether data follows far beyond the bad frame that ``unread`` starts with.
+
+    That means damage, because a crash tears only the last write.
+    """
     length = int.from_bytes(unread[:7], "little")
-    skip_bytes = _FRAME_BYTES + (length if length <= _MAX_RECORD_BYTES else 0) + _MAX_TORN_BYTES
+    skip_bytes = FRAME_BYTES + (length if length <= MAX_RECORD_BYTES else 0) + _MAX_TORN_BYTES
     for piece in chain((unread,), pieces):
         if bytes(piece[skip_bytes:]).strip(b"\0"):
             return True
@@ -93,14 +98,14 @@ def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memor
     """Yield each whole record, and the size of its frame. What is left of the pieces read stays in ``unread``."""
     for piece in pieces:
         unread += piece
-        while len(unread) >= _FRAME_BYTES:
+        while len(unread) >= FRAME_BYTES:
             length, top = int.from_bytes(unread[:7], "little"), unread[7]
-            frame_bytes = _FRAME_BYTES + length + (top & 7 if top & 0x80 else 0)
-            if not 0 < length <= _MAX_RECORD_BYTES:
+            frame_bytes = FRAME_BYTES + length + (top & 7 if top & 0x80 else 0)
+            if not 0 < length <= MAX_RECORD_BYTES:
                 return
             if frame_bytes > len(unread):
                 break
-            yield memoryview(unread[_FRAME_BYTES : _FRAME_BYTES + length]), frame_bytes
+            yield memoryview(unread[FRAME_BYTES : FRAME_BYTES + length]), frame_bytes
             del unread[:frame_bytes]
 
 
@@ -108,15 +113,15 @@ def _advance(end: WalEnd, record: memoryview, frame_bytes: int) -> WalEnd | None
     """Return the state after one more record, or None if the record is damaged."""
     try:
         kind, stored_crc, data = integer(record, 1), integer(record, 2), nested(record, 3)
-        crc = stored_crc if kind == _CRC else crc32c(data, end.crc)
+        crc = stored_crc if kind == CRC else crc32c(data, end.crc)
         if crc != stored_crc:
             return None
         end = replace(end, offset=end.offset + frame_bytes, crc=crc)
-        if kind == _METADATA:
+        if kind == METADATA:
             return replace(end, cluster_id=f"{integer(data, 2) & 0xFFFF_FFFF_FFFF_FFFF:x}")
-        if kind == _ENTRY:
+        if kind == ENTRY:
             return replace(end, term=integer(data, 2), index=integer(data, 3))
-        if kind == _STATE:
+        if kind == STATE:
             return replace(end, state_term=integer(data, 1), vote=integer(data, 2), committed=integer(data, 3))
     except WireError:
         return None
@@ -127,19 +132,20 @@ def commit_frame(end: WalEnd) -> bytes:
     """Return the frame that marks every entry as committed when written at ``offset``; empty if none is needed."""
     if end.committed >= end.index:
         return b""
-    state = b"\x08" + _varint(end.state_term) + b"\x10" + _varint(end.vote) + b"\x18" + _varint(end.index)
-    record = (
-        b"\x08" + _varint(_STATE) + b"\x10" + _varint(crc32c(state, end.crc)) + b"\x1a" + _varint(len(state)) + state
-    )
+    state = wire.encode((1, end.state_term), (2, end.vote), (3, end.index))
+    return encode_frame(STATE, state, end.crc)[0]
+
+
+def encode_frame(kind: int, data: bytes, previous_crc: int) -> tuple[bytes, int]:
+    """Return the frame of one record, and the checksum that the next record continues."""
+    crc = crc32c(data, previous_crc)
+    record = wire.encode((1, kind), (2, crc), (3, data))
     padding = -len(record) % 8
-    frame = len(record) | ((0x80 | padding) << 56 if padding else 0)
-    return frame.to_bytes(_FRAME_BYTES, "little") + record + bytes(padding)
+    length = len(record) | ((0x80 | padding) << 56 if padding else 0)
+    return length.to_bytes(FRAME_BYTES, "little") + record + bytes(padding), crc
 
 
-def _varint(number: int) -> bytes:
-    out = bytearray()
-    number &= 0xFFFF_FFFF_FFFF_FFFF
-    while number > 0x7F:
-        out.append(number & 0x7F | 0x80)
-        number >>= 7
-    return bytes((*out, number))
+def segment_position(name: str) -> tuple[int, int] | None:
+    """Return the sequence number and the first index that a segment's name encodes; None for any other name."""
+    match = _NAME.fullmatch(name)
+    return (int(match[1], 16), int(match[2], 16)) if match else None

@@ -12,6 +12,7 @@ Value = int | memoryview
 VARINT, FIXED64, LENGTH_DELIMITED, FIXED32 = 0, 1, 2, 5
 _FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
 _MAX_VARINT_BYTES = 10
+_UINT64 = 0xFFFF_FFFF_FFFF_FFFF
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -25,34 +26,41 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
     A varint is an unsigned int of at most 64 bits; everything else is a slice of the message, not a copy. Raises
     ``WireError`` if the message ends early or has a wire type that proto3 does not know.
     """
-    position = 0
-    while position < len(message):
-        tag, position = varint(message, position)
+    position, size = 0, len(message)
+    while position < size:
+        # A replay decodes millions of fields, so the usual one-byte numbers are read without a call.
+        if (tag := message[position]) < 0x80:
+            position += 1
+        else:
+            tag, position = varint(message, position)
         number, wire_type = tag >> 3, tag & 7
-        if wire_type == VARINT:
-            value, position = varint(message, position)
-            yield number, value
-            continue
-        if wire_type == LENGTH_DELIMITED:
-            length, position = varint(message, position)
+        if wire_type in (VARINT, LENGTH_DELIMITED):
+            if position < size and (length := message[position]) < 0x80:
+                position += 1
+            else:
+                length, position = varint(message, position)
+            if wire_type == VARINT:
+                yield number, length
+                continue
         elif wire_type in _FIXED_SIZES:
             length = _FIXED_SIZES[wire_type]
         else:
             raise WireError(f"field {number} at byte {position} has unknown wire type {wire_type}")
         end = position + length
-        if end > len(message):
-            raise WireError(f"field {number} at byte {position} runs {end - len(message)} bytes past the end")
+        if end > size:
+            raise WireError(f"field {number} at byte {position} runs {end - size} bytes past the end")
         yield number, message[position:end]
         position = end
 
 
 def varint(message: memoryview, position: int) -> tuple[int, int]:
     """Return the base-128 number at a position, and the position after it. Raises ``WireError``."""
-    value = 0
-    for index, byte in enumerate(message[position : position + _MAX_VARINT_BYTES]):
-        value |= (byte & 0x7F) << 7 * index
+    value = shift = 0
+    for byte in message[position : position + _MAX_VARINT_BYTES]:
+        value |= (byte & 0x7F) << shift
+        shift += 7
         if byte < 0x80:
-            return value & 0xFFFF_FFFF_FFFF_FFFF, position + index + 1
+            return value & _UINT64, position + shift // 7
     raise WireError(f"the number at byte {position} is not terminated")
 
 
@@ -88,3 +96,25 @@ def timestamp(message: memoryview, *, whole_seconds: bool = False) -> datetime:
     """Read a Timestamp (1: seconds since 1970, 2: nanoseconds) to the microsecond. Raises ``OverflowError``."""
     nanos = 0 if whole_seconds else integer(message, 2)
     return _EPOCH + timedelta(seconds=integer(message, 1), microseconds=nanos // 1000)
+
+
+def encode_varint(number: int) -> bytes:
+    """Encode a 64-bit number, which may be negative, in base 128."""
+    number &= _UINT64
+    encoded = bytearray()
+    while number > 0x7F:
+        encoded.append(number & 0x7F | 0x80)
+        number >>= 7
+    encoded.append(number)
+    return bytes(encoded)
+
+
+def encode(*pairs: tuple[int, int | bytes | memoryview]) -> bytes:
+    """Encode a message from (field number, value) pairs. An int becomes a varint."""
+    parts: list[bytes | memoryview] = []
+    for number, value in pairs:
+        if isinstance(value, int):
+            parts += encode_varint(number << 3 | VARINT), encode_varint(value)
+        else:
+            parts += encode_varint(number << 3 | LENGTH_DELIMITED), encode_varint(len(value)), value
+    return b"".join(parts)

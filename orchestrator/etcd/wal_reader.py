@@ -1,0 +1,218 @@
+"""Read the committed Raft entries from the segments of one member's write-ahead log (WAL).
+
+A member writes an entry before it knows whether the entry will be committed, and a new leader may replace it. So
+entries are held back until a later state record commits them. The file format is described in `etcd.wal`.
+
+Every length is checked before it is used, and the entries that are held back are limited in size. A hostile segment
+therefore raises ``WalError``, in time and memory at most proportional to its size.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections import deque
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from crc32c import crc32c
+
+from orchestrator.etcd import wal, wire
+from orchestrator.etcd.ids import hex_id
+from orchestrator.etcd.wal import FRAME_BYTES, MAX_RECORD_BYTES, WalError
+
+NORMAL, CONF_CHANGE = 0, 1
+"""The types of Raft entries: a request, and a change of membership."""
+MAX_SEGMENT_BYTES = 128 << 20
+"""etcd starts a new segment after 64 MB, but first finishes the current batch of entries."""
+_MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
+_SECTOR_BYTES = 512
+_LENGTH = struct.Struct("<Q")
+_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
+_RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
+"""Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
+_EMPTY = memoryview(b"")
+
+
+class RaftEntry(NamedTuple):
+    """One entry of the Raft log. ``kind`` is ``NORMAL`` or ``CONF_CHANGE``."""
+
+    raft_index: int
+    term: int
+    kind: int
+    data: bytes
+
+
+class WalOwner(NamedTuple):
+    """The ids of the member that wrote a WAL, and of its cluster."""
+
+    member_id: str
+    cluster_id: str
+
+
+class WalReader:
+    """Reads consecutive segments of one WAL.
+
+    Attributes:
+        owner: Who wrote the WAL; None until a segment's first records have been read.
+        pending: The entries at the end that no state record has committed.
+    """
+
+    def __init__(self) -> None:
+        self.owner: WalOwner | None = None
+        self.pending: deque[RaftEntry] = deque()
+        self._pending_bytes = 0
+        self._crc: int | None = None
+        self._committed = self._commit_mark = self._last_index = 0
+
+    def read(self, segment: memoryview, *, is_last: bool) -> Iterator[RaftEntry]:
+        """Yield the entries that this segment commits, in order. Their indexes may have gaps.
+
+        Only the last segment may end with a torn record. Raises ``WalError`` at any other damage.
+        """
+        end = 0
+        for kind, crc, data, following in _records(segment, 0):
+            if kind == wal.CRC:
+                if self._crc not in (None, crc):
+                    raise WalError("it does not continue the previous segment")
+            elif self._crc is None or crc32c(data, self._crc) != crc:
+                break
+            self._crc = crc
+            try:
+                if kind == wal.ENTRY:
+                    self._append(_decode_entry(data))
+                elif kind == wal.STATE:
+                    yield from self._commit(wire.integer(data, 3))
+                elif kind == wal.SNAPSHOT:
+                    self._skip_to(wire.integer(data, 1), wire.integer(data, 2))
+                elif kind == wal.METADATA:
+                    self.owner = _decode_owner(data)
+            except wire.WireError as error:
+                raise WalError(f"the record at byte {end} is malformed: {error}") from error
+            end = following
+        rest = segment[end:]
+        if not end or (_length_without_zeros(rest) and not (is_last and _is_torn(rest))):
+            raise WalError(f"the record at byte {end} is damaged: its length or its checksum is wrong")
+        if is_last and 0 < self._last_index < self._commit_mark:
+            raise WalError(f"it has a gap: the entries {self._last_index + 1} to {self._commit_mark} are missing")
+
+    def _append(self, entry: RaftEntry) -> None:
+        if entry.raft_index <= self._committed:
+            raise WalError(f"entry {entry.raft_index} replaces a committed one")
+        while self.pending and self.pending[-1].raft_index >= entry.raft_index:
+            self._pending_bytes -= len(self.pending.pop().data) + _ENTRY_OVERHEAD_BYTES
+        self.pending.append(entry)
+        self._last_index = entry.raft_index
+        self._pending_bytes += len(entry.data) + _ENTRY_OVERHEAD_BYTES
+        if self._pending_bytes > _MAX_PENDING_BYTES:
+            raise WalError(f"more than {_MAX_PENDING_BYTES >> 20} MiB of entries are not committed")
+
+    def _commit(self, index: int) -> Iterator[RaftEntry]:
+        pending, self._commit_mark = self.pending, index
+        if pending and index > pending[-1].raft_index:  # see `_skip_to`; etcd before 3.4.8 wrote the state first
+            self._discard_pending()
+        while pending and pending[0].raft_index <= index:
+            entry = pending.popleft()
+            self._pending_bytes -= len(entry.data) + _ENTRY_OVERHEAD_BYTES
+            self._committed = entry.raft_index
+            yield entry
+
+    def _skip_to(self, index: int, term: int) -> None:
+        """Drop the pending entries if a Raft snapshot came from the leader, because they may never have counted."""
+        first_pending = self.pending[0].raft_index if self.pending else self._committed + 1
+        is_own = index < first_pending or any(entry[:2] == (index, term) for entry in self.pending)
+        if not is_own:
+            self._discard_pending()
+            self._committed = index
+
+    def _discard_pending(self) -> None:
+        self.pending.clear()
+        self._pending_bytes = 0
+
+
+def read_owner(head: bytes) -> WalOwner | None:
+    """Return the owner that the first bytes of a segment name, or None if they name none."""
+    try:
+        records = _records(memoryview(head), 0)
+        return next((_decode_owner(data) for kind, _, data, _ in records if kind == wal.METADATA), None)
+    except wire.WireError:
+        return None
+
+
+def read_last_position(tail: bytes) -> tuple[int, int] | None:
+    """Return the term and index of the last entry in the final bytes of a segment, or None if it cannot be found.
+
+    ``tail`` must start at a multiple of 8 bytes, but may start inside a record. The first frame is recognised by the
+    checksum of the record after it.
+    """
+    view, data_end, start = memoryview(tail), _length_without_zeros(memoryview(tail)), 0
+    while start < data_end:
+        position, previous_crc, end = None, None, start
+        for kind, crc, data, following in _records(view, start):
+            if previous_crc is not None and crc32c(data, previous_crc) != crc:
+                break
+            if kind == wal.ENTRY:
+                try:
+                    entry = _decode_entry(data)
+                except wire.WireError:
+                    break
+                position = entry.term, entry.raft_index
+            previous_crc, end = crc, following
+        if position and not wal.has_data_after_tear(view[end:data_end], ()):
+            return position
+        start = max(end, start + FRAME_BYTES)
+    return None
+
+
+def _is_torn(rest: memoryview) -> bool:
+    """Return whether the bytes from a bad frame on can be the result of a crash during the last write.
+
+    An intact record may follow only if the disk has skipped a sector before it.
+    """
+    if wal.has_data_after_tear(rest, ()):
+        return False
+    data_end = _length_without_zeros(rest)
+    if bytes(_SECTOR_BYTES) in rest[:data_end].tobytes():
+        return True
+    return not any(next(_records(rest, offset), None) for offset in range(FRAME_BYTES, data_end, FRAME_BYTES))
+
+
+def _records(segment: memoryview, offset: int) -> Iterator[tuple[int, int, memoryview, int]]:
+    """Yield the type, stored checksum, data and end offset of each record, up to the first malformed frame."""
+    size = len(segment)
+    while offset + FRAME_BYTES <= size:
+        (header,) = _LENGTH.unpack_from(segment, offset)
+        start, length = offset + FRAME_BYTES, header & 0xFF_FFFF_FFFF_FFFF
+        offset = start + length + (header >> 56 & 7)
+        if not 0 < length <= MAX_RECORD_BYTES or offset > size or offset % FRAME_BYTES:
+            return
+        record = _RECORD.match(segment, start, start + length)
+        if not record:
+            return
+        crc, data = wire.varint(segment, record.start(2))[0] if record[2] else 0, segment[record.end() : start + length]
+        if crc >> 32 or len(data) != (wire.varint(segment, record.start(3))[0] if record[3] else 0):
+            return
+        yield record[1][0], crc, data, offset
+
+
+def _decode_entry(record: memoryview) -> RaftEntry:
+    entry = dict(wire.fields(record))
+    kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
+    if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):
+        raise wire.WireError("it is not a Raft entry")
+    return RaftEntry(index, term, kind, data.tobytes())
+
+
+def _decode_owner(metadata: memoryview) -> WalOwner:
+    return WalOwner(*(hex_id(wire.integer(metadata, number) % (1 << 64)) for number in (1, 2)))
+
+
+def _length_without_zeros(data: memoryview) -> int:
+    """Return the length of the data without its trailing zeros."""
+    end = len(data)
+    while end:
+        start = max(0, end - (1 << 20))
+        if kept := len(data[start:end].tobytes().rstrip(b"\0")):
+            return start + kept
+        end = start
+    return 0
