@@ -36,6 +36,7 @@ class NextStep:
 
     words: tuple[str, ...]
     kind: Literal["program", "ours", "again"]
+    replaced_option: str = ""  # a retry drops this option and its value from the typed arguments
 
     def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
         """Return the command as a shell line. Return an empty string if it needs an inventory but has none.
@@ -43,11 +44,18 @@ class NextStep:
         ``typed`` holds the arguments of the command that failed.
         """
         if self.kind == "again":
-            return shlex.join(("orchestrator", *typed, *self.words))
+            return shlex.join(("orchestrator", *_without_option(typed, self.replaced_option), *self.words))
         program, *words = self.words  # an external command's name is not quoted: it may be a shell variable
         if self.kind == "program":
             return f"{program} {shlex.join(words)}"
         return shlex.join(("orchestrator", *program.split(), "-i", inventory, *words)) if inventory else ""
+
+
+def _without_option(words: Sequence[str], option: str) -> Sequence[str]:
+    if not option:
+        return words
+    pairs = zip(("", *words), words, strict=False)
+    return [word for previous, word in pairs if option not in (previous, word.partition("=")[0])]
 
 
 def suggest_external(name: str, *words: str) -> NextStep:
@@ -63,6 +71,11 @@ def suggest_command(command: str, *words: str) -> NextStep:
 def suggest_retry(*options: str) -> NextStep:
     """Return a suggestion to repeat the command that failed, with these options added."""
     return NextStep(options, "again")
+
+
+def suggest_point(revision: int) -> NextStep:
+    """Return a suggestion to repeat the command that failed, with this revision as the value of `--at`."""
+    return NextStep(("--at", str(revision)), "again", replaced_option="--at")
 
 
 class OrchestratorError(Exception):

@@ -15,7 +15,15 @@ from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
 from orchestrator.core.model.document import document_types
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report import fleet, objects, recovery, rehearsal, run_report  # noqa: F401 - they define documents
+from orchestrator.core.report import (  # noqa: F401 - they define documents
+    changes,
+    fleet,
+    objects,
+    recovery,
+    rehearsal,
+    replay,
+    run_report,
+)
 from orchestrator.distros import DISTROS
 
 PUBLISHED_NAMES = {

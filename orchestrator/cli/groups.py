@@ -17,6 +17,7 @@ MODULES = {
     "undo": ("abort", "rollback", "finish", "unlock"),
     "salvage": ("salvage",),
     "put_back": ("put-back",),
+    "changes": ("changes",),
     "recover": ("recover",),
     "rehearse": ("rehearse",),
     "fleet": ("fleet",),
@@ -31,14 +32,26 @@ GROUPS = {
     "Restore": ("restore", "apply", "status", "resume", "restart-workers"),
     "Undo and clean up": ("abort", "rollback", "finish", "unlock"),
     "Repair without a snapshot": ("join", "reinit", "salvage", "put-back"),
-    "Recover objects": ("recover",),
+    "Recover objects": ("changes", "recover"),
     "Backups and snapshots": ("backup", "rehearse", "snapshot"),
     "Many clusters": ("fleet",),
     "History and reference": ("runs", "report", "schema", "version"),
 }
 """The command names, keyed by their heading in `--help`."""
 _READ_ONLY = {
-    "orchestrator": ("check", "init", "plan", "rehearse", "report", "runs", "schema", "snapshot", "status", "version"),
+    "orchestrator": (
+        "changes",
+        "check",
+        "init",
+        "plan",
+        "rehearse",
+        "report",
+        "runs",
+        "schema",
+        "snapshot",
+        "status",
+        "version",
+    ),
     "orchestrator backup": ("list", "status"),
     "orchestrator snapshot": ("diff", "get", "inspect", "ls", "status", "verify"),
 }

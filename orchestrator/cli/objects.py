@@ -10,6 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_sync_command, warn
+from orchestrator.cli.replay import open_snapshot_at, print_replay, replay_request
 from orchestrator.cli.session import connect, open_standalone_snapshot
 from orchestrator.errors import RefusedError, UsageError, suggest_external
 
@@ -31,6 +32,8 @@ def ls(
     name: Name = "",
     namespace: Namespace = "",
     everywhere: AllNamespaces = False,
+    at: options.At = "",
+    wal: options.Wal = None,
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -48,7 +51,8 @@ def ls(
     from orchestrator.core.report import objects as object_report
 
     def work() -> None:
-        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
+        with open_snapshot_at(file, replay_request(at, wal, [namespace]), inventory, quiet=quiet) as (source, reporter):
+            print_replay(source, reporter)
             store = reading.open_object_store(source.path, reporter)
             (query,) = reading.build_queries(
                 store, _join_kind_and_name(resource, name), ["" if everywhere else namespace]
@@ -75,6 +79,8 @@ def get(
     name: Name = "",
     namespace: Namespace = "",
     everywhere: AllNamespaces = False,
+    at: options.At = "",
+    wal: options.Wal = None,
     out: Annotated[
         str,
         typer.Option(
@@ -107,7 +113,8 @@ def get(
             next_step = suggest_external("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", next_step)
         keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
-        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
+        with open_snapshot_at(file, replay_request(at, wal, [namespace]), inventory, quiet=quiet) as (source, reporter):
+            print_replay(source, reporter)
             store = reading.open_object_store(source.path, reporter)
             (query,) = reading.build_queries(
                 store, _join_kind_and_name(what, name), ["" if everywhere else namespace], keys

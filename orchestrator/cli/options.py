@@ -120,11 +120,10 @@ OptionalInventory = Annotated[
         metavar=FILE,
         envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
-        help="Inventory, for a file on a master.",
+        help="Inventory, for a file or the WAL on a master.",
     ),
 ]
 SnapshotFile = Annotated[str, typer.Argument(metavar=FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
-Snapshot = Annotated[str, typer.Option("--snapshot", metavar=LOCATION, help="FILE, DIR/, HOST:PATH, URL or latest.")]
 SnapshotOption = Annotated[
     str | None, typer.Option("--snapshot", metavar=LOCATION, help="FILE, DIR/, HOST:PATH, URL or latest.")
 ]
@@ -238,6 +237,20 @@ Destroyed = Annotated[
 ]
 
 
+At = Annotated[
+    str,
+    typer.Option(
+        "--at",
+        metavar="POINT",
+        help="A revision, a time, end or before:KIND/NAME.",
+        autocompletion=complete.one_of("end", "before:namespace/"),
+    ),
+]
+Wal = Annotated[
+    list[Path] | None, typer.Option("--wal", metavar="DIR", help="Read etcd's WAL here, not on the masters.")
+]
+
+
 def confirmation_flags(volumes_done: bool) -> frozenset[str]:
     """Return the command-line flags with which the operator has answered later prompts in advance."""
     return frozenset(("--volumes-done",)) if volumes_done else frozenset()
@@ -245,5 +258,5 @@ def confirmation_flags(volumes_done: bool) -> frozenset[str]:
 
 Etcd = Annotated[
     Path | None,
-    typer.Option("--etcd", metavar="FILE", help="etcd binary to send if the image provides none."),
+    typer.Option("--etcd", metavar="FILE", help="etcd binary to use instead of the masters' own."),
 ]

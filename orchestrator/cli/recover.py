@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,15 +13,21 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_wrong_name
 from orchestrator.cli.exit import fail, print_json, run_command, run_sync_command, warn
-from orchestrator.cli.session import connect, open_standalone_snapshot
+from orchestrator.cli.replay import connect_at, open_snapshot_at, parse_at, print_replay, replay_request
+from orchestrator.cli.session import connect
 from orchestrator.errors import NextStep, UsageError, suggest_external
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+    from contextlib import AbstractContextManager
 
+    from orchestrator.adapters.stores.spool import Spool
     from orchestrator.app.objects.recover import RecoverySession
     from orchestrator.app.objects.recovery_source import RecoveryRequest
+    from orchestrator.app.session.local_snapshot import ReadableSnapshot
     from orchestrator.core.objects.recovery import RecoveryPlan
+    from orchestrator.core.replay.point import Point
+    from orchestrator.ports import Reporter
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
@@ -62,10 +68,12 @@ Output = Annotated[
 @commands.command()
 def recover(
     inventory: options.Inventory,
-    snapshot: options.Snapshot,
     what: Annotated[
         list[str] | None, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME...; default: the whole namespace.")
     ] = None,
+    snapshot: options.SnapshotOption = None,
+    at: options.At = "",
+    wal: options.Wal = None,
     namespace: Annotated[
         list[str] | None,
         typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace; repeatable."),
@@ -76,7 +84,7 @@ def recover(
     ] = "",
     replaces: Annotated[bool, typer.Option("--replace", help="Replace objects that differ, even newer ones.")] = False,
     empty_volumes: Annotated[
-        bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its own is gone.")
+        bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its PV is gone.")
     ] = False,
     kubeconfig: Annotated[
         Path | None,
@@ -93,10 +101,11 @@ def recover(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Recover deleted objects from a snapshot.
+    """Recover deleted objects, from a snapshot or from etcd's history.
 
     The cluster keeps running, and its API server recreates the objects. The command first shows what it would create,
-    and leaves existing objects unchanged.
+    and leaves existing objects unchanged. Without --snapshot, it looks for the deleted values in the members' history
+    and WAL.
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
@@ -112,15 +121,22 @@ def recover(
     selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
     common_options = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
     common_options += ["-i", str(inventory)] if inventory.exists() else []
-    common_options += ["--snapshot", snapshot, *(word for name in selection.overrides for word in ("--override", name))]
+    common_options += ["--snapshot", snapshot] if snapshot else []
+    common_options += [word for name in selection.overrides for word in ("--override", name)]
     common_options += ["--identity", str(identity)] if identity else []
     common_options += ["--encryption-config", encryption_config] if encryption_config else []
     arguments = _Arguments(selection, tuple(common_options), confirm, dry_run, as_json, bool(out), show_secrets)
 
     async def through_master() -> None:
         connection = connect(inventory, quiet=quiet, confirm=confirm)
+        if snapshot:
+            source_context = connect_at(snapshot, replay_request(at, wal, namespaces, override), connection)
+        else:
+            from orchestrator.app.replay.without_backup import connect_without_backup
+
+            source_context = connect_without_backup(_points(at, selection), wal or (), connection)
         with _explain_interruption():
-            async with session_on_master(snapshot, connection, encryption_config) as session:
+            async with session_on_master(source_context, encryption_config) as session:
                 await _recover(session, arguments)
 
     def through_kubectl(file: Path) -> None:
@@ -130,7 +146,11 @@ def recover(
         from orchestrator.app.objects.encryption_keys import load_configured_keys
 
         keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
-        with open_standalone_snapshot(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
+        if snapshot:
+            opened = open_snapshot_at(snapshot, replay_request(at, wal, namespaces, override), inventory, quiet=quiet)
+        else:
+            opened = _open_without_backup(_points(at, selection), wal or (), inventory, quiet=quiet)
+        with opened as (source, reporter), Kubectl(file) as api:
             refuse_wrong_name(api.cluster, confirm)
             asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), arguments))
 
@@ -151,6 +171,27 @@ class _Arguments:
     as_json: bool
     as_yaml: bool
     show_secrets: bool
+
+
+def _points(at: str, selection: RecoveryRequest) -> list[Point]:
+    """Return the moment to recover without a backup: that of `--at`, or else before the named objects were deleted."""
+    from orchestrator.core.replay.point import deletion_points
+
+    return [parse_at(at, selection.namespaces)] if at else deletion_points(selection.resources, selection.namespaces)
+
+
+def _open_without_backup(
+    points: Sequence[Point], wal: Sequence[Path], inventory: Path, *, quiet: bool
+) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
+    from orchestrator.adapters.screen.reporters import make_reporter
+    from orchestrator.app.replay.access import temporary_snapshot
+    from orchestrator.app.replay.without_backup import reconstruct_objects
+
+    async def reconstruct(spool: Spool) -> ReadableSnapshot:
+        async with connect(inventory, quiet=quiet, workers_later=True) as cluster:
+            return await reconstruct_objects(cluster, points, wal, spool)
+
+    return temporary_snapshot(reconstruct, lambda: make_reporter(quiet=quiet))
 
 
 @contextmanager
@@ -190,6 +231,9 @@ async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
     from orchestrator.core.report.recovery import recovery_json, recovery_lines, recovery_result_lines
 
     address, name = session.snapshot.address, session.cluster_name
+    print_replay(session.snapshot, session.reporter)
+    if session.snapshot.point_options:  # a follow-up command recovers from the same moment
+        arguments = replace(arguments, common_options=(*arguments.common_options, *session.snapshot.point_options))
 
     def plan_lines(recovery: RecoveryPlan) -> tuple[tuple[str, str], ...]:
         return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, arguments))
@@ -209,7 +253,9 @@ async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
             raise error
         return
     if arguments.as_json:
-        print_json(recovery_json(address, name, recovery, outcome))
+        print_json(
+            recovery_json(address, name, recovery, outcome).model_copy(update={"replay": session.snapshot.replay})
+        )
     elif outcome is None:
         print_pairs(stdout_console(), plan_lines(recovery))
     else:
@@ -261,5 +307,5 @@ def _print_manifests(recovery: RecoveryPlan, *, secrets: bool) -> None:
         elif item.action is RecoveryAction.CREATE:
             manifests.append(dict(item.value))
         if item.pending_owners or (item.action is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
-            warn(f"{item.key.resource} {item.key.full_name} gets its owner reference only without -o")
+            warn(f"{item.key.resource} {item.key.full_name} lacks its owner reference; without -o, it gets one")
     print("---\n".join(map(write_yaml, manifests)), end="", flush=True)

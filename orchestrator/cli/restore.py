@@ -12,10 +12,12 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import fail, print_dry_run, print_json, print_run_result, run_command
+from orchestrator.cli.replay import connect_at, replay_request
 from orchestrator.cli.session import connect, with_optional_snapshot
 from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
 
 if TYPE_CHECKING:
+    from orchestrator.app.replay.snapshot import ReplayRequest
     from orchestrator.core.model.plan import Plan
 
 commands = typer.Typer()
@@ -77,6 +79,9 @@ def plan(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
+    at: options.At = "",
+    wal: options.Wal = None,
+    etcd: options.Etcd = None,
     out: Annotated[Path | None, typer.Option("-o", "--out", metavar="FILE", help="Save the plan for `apply`.")] = None,
     runbook: Annotated[
         Path | None,
@@ -106,11 +111,13 @@ def plan(
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
     from orchestrator.app.restore import planning, saved_plan
-    from orchestrator.app.sources.access import connect_with_snapshot
 
     async def work() -> None:
+        if runbook and at:
+            raise UsageError("--runbook needs a file: make one with `snapshot replay`, and name it without --at")
         connection = connect(inventory, quiet=quiet, without=without, gone=gone)
-        async with connect_with_snapshot(options.required_snapshot("plan", snapshot, place), connection) as (
+        request = _confirmed_replay(at, wal, etcd, override)
+        async with connect_at(options.required_snapshot("plan", snapshot, place), request, connection) as (
             cluster,
             source,
         ):
@@ -154,6 +161,9 @@ def restore(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
+    at: options.At = "",
+    wal: options.Wal = None,
+    etcd: options.Etcd = None,
     strategy: options.Strategy = "",
     etcdutl: options.Etcdutl = None,
     identity: options.Identity = None,
@@ -180,11 +190,11 @@ def restore(
     """
     from orchestrator.app.restore import planning
     from orchestrator.app.runs import execute
-    from orchestrator.app.sources.access import connect_with_snapshot
 
     async def work() -> None:
         connection = connect(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        async with connect_with_snapshot(options.required_snapshot("restore", snapshot, place), connection) as (
+        request = _confirmed_replay(at, wal, etcd, override)
+        async with connect_at(options.required_snapshot("restore", snapshot, place), request, connection) as (
             cluster,
             source,
         ):
@@ -261,11 +271,25 @@ def apply(
     run_command(work, inventory_path)
 
 
+def _confirmed_replay(
+    at: str, wal: list[Path] | None, etcd: Path | None, overrides: list[str] | None
+) -> ReplayRequest | None:
+    """Return the replay that `--at` asks for. Its result replaces the cluster, so a real etcd must confirm it."""
+    if not (request := replay_request(at, wal, overrides=overrides)):
+        return None
+    from dataclasses import replace
+
+    from orchestrator.app.replay.snapshot import Confirmation
+
+    return replace(request, confirmation=Confirmation.REQUIRED, etcd=etcd)
+
+
 def _restore_command(restore_plan: Plan, snapshot: str, identity: Path | None) -> NextStep:
     """Return the `restore` command that has the same options as the plan."""
     from orchestrator.app.restore.planning import selection_options, strategy_options
 
     extra = selection_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
+    extra += restore_plan.replay_options
     extra += strategy_options(restore_plan.strategy, restore_plan.tool)
     extra += ["--identity", str(identity)] if identity else []
     return suggest_command("restore", *extra)

@@ -22,14 +22,19 @@ def salvage(
     only: Annotated[
         str | None, typer.Option("--from", metavar="HOST", help="Use this master's data instead of the most advanced.")
     ] = None,
+    snapshot: Annotated[
+        str | None, typer.Option("--snapshot", metavar="LOCATION", help="Backup to roll forward if no database opens.")
+    ] = None,
     etcd: options.Etcd = None,
+    identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
     """Make a snapshot from a master's data, without a quorum.
 
-    Reads the data of the master whose WAL is the most advanced, and does not modify it.
+    Reads the data of the master whose WAL is the most advanced, and does not modify it. If no database opens, replays
+    the WAL onto a backup.
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
@@ -46,21 +51,35 @@ def salvage(
         async with connect(inventory, quiet=quiet) as cluster:
             if only:
                 cluster.inventory.host(only)  # rejects an unknown host
-            result = await salvaging.salvage(cluster, to, only, etcd)
+            result = await salvaging.salvage(cluster, to, only, etcd, snapshot)
         if as_json:
             from orchestrator.core.report.json_output import salvage_json
 
             print_json(
-                salvage_json(str(result.path), result.metadata, result.candidates, result.failed, result.unreachable)
+                salvage_json(
+                    str(result.path),
+                    result.metadata,
+                    result.candidates,
+                    result.failed,
+                    result.unreachable,
+                    result.replay,
+                )
             )
         else:
             from orchestrator.adapters.screen.layout import print_pairs
             from orchestrator.adapters.screen.reporters import stdout_console
             from orchestrator.core.backups.salvage import salvage_lines
+            from orchestrator.core.report.replay import replay_lines
 
             lines = salvage_lines(
-                str(result.path), result.metadata, result.candidates, result.failed, result.unreachable
+                str(result.path),
+                result.metadata,
+                result.candidates,
+                result.failed,
+                result.unreachable,
+                is_replayed=bool(result.replay),
             )
+            lines += replay_lines(result.replay) if result.replay else ()
             next_command = suggest_command("plan", "--snapshot", str(result.path)).to_shell(str(inventory))
             print_pairs(stdout_console(), (*lines, ("next", next_command)))
 

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.cli import objects, options
+from orchestrator.cli import objects, options, replay
 from orchestrator.cli.exit import print_json, run_sync_command
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.session import open_standalone_snapshot
@@ -16,7 +16,7 @@ from orchestrator.errors import RefusedError
 commands = typer.Typer(
     name="snapshot",
     cls=CommandGroup,
-    help="Verify a snapshot file or inspect its contents. Changes nothing.",
+    help="Verify, inspect or roll forward a snapshot. Changes no cluster.",
     no_args_is_help=True,
 )
 DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's default cluster token, not a secret
@@ -101,3 +101,4 @@ commands.command(
     "status", help="An alias of `inspect`, named as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
 )(inspect)
 commands.add_typer(objects.commands)
+commands.add_typer(replay.commands)

@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.backups.remote_snapshot import NoSnapshotError, remote_snapshot_job
+from orchestrator.app.replay.access import connect_with_replay, save_snapshot
+from orchestrator.app.replay.snapshot import Confirmation, ReplayRequest
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.sources.remote_snapshot import NoSnapshotError, remote_snapshot_job, verify_download
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata, describe_backup
 from orchestrator.core.backups.salvage import (
@@ -27,15 +30,16 @@ from orchestrator.core.backups.salvage import (
     wal_end_query,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.steps import step_script
+from orchestrator.core.replay.point import AtEnd
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
 
-STAGE_ETCD_STEP, SALVAGE_STEP, DATABASE_STEP = "stage.etcd", "backup.salvage", "backup.database"
+SALVAGE_STEP, DATABASE_STEP = "backup.salvage", "backup.database"
 """The names of the salvage steps on a host. Each step runs the script with the same name."""
 
 
@@ -48,6 +52,7 @@ class SalvageResult:
         candidates: The masters that have data, starting with the one whose WAL is the most advanced.
         failed: For each master that provided no snapshot, the reason.
         unreachable: For each master that could not be queried, the reason.
+        replay: How the snapshot was made from a backup and the WAL, if it was.
     """
 
     path: Path
@@ -55,13 +60,17 @@ class SalvageResult:
     candidates: tuple[SalvageCandidate, ...]
     failed: Mapping[str, str]
     unreachable: Mapping[str, str]
+    replay: ReplayFacts | None = None
 
 
-async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Path | None = None) -> SalvageResult:
+async def salvage(
+    cluster: Cluster, path: Path, only_host: str | None, etcd: Path | None = None, backup: str | None = None
+) -> SalvageResult:
     """Write a snapshot of the best surviving data to ``path``, which must end in `.db`.
 
-    ``only_host`` restricts the choice to one master. ``etcd`` is a local etcd binary to upload and run on the chosen
-    master. If no member's WAL can be replayed, the newest intact database is used without its WAL.
+    ``only_host`` restricts the choice to one master, and ``etcd`` is a binary to upload and use there. If etcd can
+    open no member's data, the WAL is replayed onto ``backup``, by default the newest scheduled one. If that fails
+    too, the newest intact database is used without its WAL.
 
     Raises RefusedError if the cluster has a quorum or the masters hold data of different clusters. Raises
     OrchestratorError if no master has data that etcd can open.
@@ -84,6 +93,14 @@ async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Pat
             return SalvageResult(path, metadata, candidates, failed, unreachable)
         finally:
             directory.spool.discard(path.stem)
+    try:
+        metadata, replay = await _roll_backup_forward(cluster, facts_by_host, backup or "latest", path, etcd)
+    except OrchestratorError as error:
+        if backup:
+            raise
+        cluster.reporter.note(f"no backup can be rolled forward: {error.message}")
+    else:
+        return SalvageResult(path, metadata, candidates, failed, unreachable, replay)
     usable = {
         host: facts_by_host[host]
         for host in failed
@@ -100,7 +117,26 @@ async def salvage(cluster: Cluster, path: Path, only_host: str | None, etcd: Pat
         for host in usable:
             directory.spool.discard(f"{path.stem}-{host}")
     reasons = "; ".join(f"{host}: {reason}" for host, reason in (failed | unreachable).items()) or "no master answers"
-    raise OrchestratorError(f"nothing salvaged: {reasons}", suggest_command("check"))
+    advice = "; with --snapshot BACKUP, the WAL is replayed onto that backup" if candidates else ""
+    raise OrchestratorError(f"nothing salvaged: {reasons}{advice}", suggest_command("check"))
+
+
+async def _roll_backup_forward(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], backup: str, path: Path, etcd: Path | None
+) -> tuple[BackupMetadata, ReplayFacts]:
+    """Replay the masters' WALs onto a backup, and store the result at ``path``. Raises OrchestratorError."""
+    request, directory = ReplayRequest(AtEnd(), (), Confirmation.REQUIRED, etcd), BackupDirectory(path.parent)
+    async with connect_with_replay(backup, request, nullcontext(cluster)) as (_, replayed):
+        assert replayed.replay is not None
+        save_snapshot(replayed, directory.spool.part_path(path.stem))
+    try:
+        facts = facts_by_host[replayed.replay.sources[-1].partition(":")[0]]
+        snapshot = verify_download(directory.spool.part_path(path.stem))
+        metadata = describe_backup(cluster.inventory.cluster, cluster.clock.now_utc(), facts, snapshot)
+        await directory.store(path.stem, directory.spool.part_path(path.stem), metadata, lambda _: None)
+    finally:
+        directory.spool.discard(path.stem)
+    return metadata, replayed.replay
 
 
 async def _fetch_best_database(
@@ -195,16 +231,7 @@ async def _salvage_member(
     etcd = facts.member.config
     assert etcd is not None
     async with remote_snapshot_job(cluster, facts, run) as job:
-        binary = etcd.program if etcd.program and not local_binary else f"{job.directory}/etcd"
-        if local_binary:
-            await job.upload(local_binary, "etcd")
-        if binary != etcd.program:
-            staging_values = etcd_binary_values(etcd, binary, is_supplied=bool(local_binary))
-            await job.run_step(
-                STAGE_ETCD_STEP,
-                Script(file=step_script(STAGE_ETCD_STEP), values={**staging_values}, timeout_s=timeouts.COPY_S),
-            )
-        values = salvage_values(candidate, etcd, binary)
+        values = salvage_values(candidate, etcd, await job.stage_etcd(etcd, local_binary))
         await job.run_step(
             SALVAGE_STEP, Script(file=step_script(SALVAGE_STEP), values=values, timeout_s=timeouts.COPY_S)
         )

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.backups.remote_snapshot import NoSnapshotError, remote_snapshot_job
 from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
+from orchestrator.app.sources.remote_snapshot import NoSnapshotError, take_snapshot
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
     backup_candidates,
@@ -34,15 +34,11 @@ from orchestrator.core.backups.consistency import (
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.plans.steps import step_script
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, UnprovenError, suggest_command
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import BackupStore
-
-TAKE_STEP = "backup.take"
-"""The name of the step that takes a snapshot on a host. The step runs the script with the same name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +149,7 @@ async def _take_snapshots(
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
         part = parts[facts.host]
         try:
-            snapshots.append(_SpooledSnapshot(facts, part, await _take_snapshot(cluster, facts, spool, part, run)))
+            snapshots.append(_SpooledSnapshot(facts, part, await take_snapshot(cluster, facts, spool, part, run)))
         except NoSnapshotError as error:
             failed[facts.host] = str(error)
             cluster.reporter.note(f"{facts.host}: {error}")
@@ -201,14 +197,6 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     ):
         cluster.reporter.note(f"{fault.host}: {fault.what}")
     return observation
-
-
-async def _take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
-    """Take one snapshot into the spool's temporary file ``name``, and return its facts. Raises NoSnapshotError."""
-    script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
-    async with remote_snapshot_job(cluster, facts, run) as job:
-        await job.run_step(TAKE_STEP, script.model_copy(update={"file": step_script(TAKE_STEP)}))
-        return await job.download(spool, name)
 
 
 async def _delete_old_backups(

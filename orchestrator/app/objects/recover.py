@@ -19,7 +19,6 @@ from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_err
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.sources.access import connect_with_snapshot
 from orchestrator.core.objects.recovery import WRITE_ACTIONS, RecoveryOutcome, RecoveryPlan
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import ApiClient, Reporter
@@ -64,14 +63,14 @@ class RecoverySession:
 
 @asynccontextmanager
 async def session_on_master(
-    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], encryption_config: str | None
+    source_context: AbstractAsyncContextManager[tuple[Cluster, ReadableSnapshot]], encryption_config: str | None
 ) -> AsyncIterator[RecoverySession]:
     """Connect to the cluster, and yield a session that reaches the API server through a master."""
     from orchestrator.app.objects.api_servers import (
         find_ready_api_server,  # imports SSH, which `--kubeconfig` does not need
     )
 
-    async with connect_with_snapshot(snapshot, cluster_context) as (cluster, source):
+    async with source_context as (cluster, source):
         keys = await resolve_keys(cluster, encryption_config) if encryption_config else cluster
         yield RecoverySession(
             await find_ready_api_server(cluster), cluster.inventory.cluster, source, keys, cluster.reporter

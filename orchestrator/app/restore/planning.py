@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.etcd_tool import tool_version
+from orchestrator.app.replay.wal import list_wals
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
@@ -33,8 +34,11 @@ from orchestrator.core.plans.summary import (
     left_out_warnings,
     restored_members,
 )
+from orchestrator.core.replay.sources import describe_roll_forward
+from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.errors import UsageError, suggest_external
+from orchestrator.errors import RefusedError, UsageError, suggest_external
+from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
 
 
@@ -72,6 +76,7 @@ async def make_plan(
     strategy_name = resolve_strategy(cluster, strategy)
     uploaded_tool = describe_tool(tool) if tool else None
     scan = scan_snapshot(cluster, source.path, overrides)
+    _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     method = restore_method(strategy_name, uploaded_tool, take_over)
     preflight = await run_preflight(
@@ -79,17 +84,30 @@ async def make_plan(
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
     options = selection_options(cluster.inventory, source.address, overrides, take_over)
-    refuse_blocked(preflight.findings, options, strategy_options(strategy_name if strategy else "", uploaded_tool))
+    plan_options = strategy_options(strategy_name if strategy else "", uploaded_tool)
+    refuse_blocked(preflight.findings, options, [*source.point_options, *plan_options])
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
-    relay, costing = await asyncio.gather(
-        discover_relay_links(cluster, masters), compute_cost(cluster, scan, masters, every_name=every_name)
+    relay, costing, (wals, _) = await asyncio.gather(
+        discover_relay_links(cluster, masters),
+        compute_cost(cluster, scan, masters, every_name=every_name),
+        list_wals(cluster, {} if source.replay else masters),
     )
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
+    live_revision = max(facts.member.revision for facts in masters.values())
+    fields["wal_hint"] = describe_roll_forward(scan.facts, wals, live_revision)
     return PlanWithCost(plan.model_copy(update=fields), costing.rows)
+
+
+def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:
+    if read_meta(scan.keys.buffer).transaction == UNCONFIRMED_TRANSACTION:
+        raise RefusedError(
+            f"{source.address} was replayed, but no real etcd has confirmed it; name its base as the snapshot and add "
+            f"--at {scan.facts.revision}, or repeat `snapshot replay` with -i or --etcd"
+        )
 
 
 def selection_options(inventory: Inventory, snapshot: str, overrides: Iterable[str], take_over: str) -> list[str]:
@@ -135,6 +153,7 @@ def _plan_restore(
         relay=relay,
         snapshot=scan.facts,
         snapshot_path=source.address,
+        replay=source.replay,
         findings=(*preflight.findings, *check_other_machines(inventory, scan.contents)),
         lost=(
             *describe_data_loss(scan.facts, facts_by_host),

@@ -53,7 +53,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
 
 def _suggest_new_plan(plan: Plan) -> NextStep:
     options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
-    options += strategy_options(plan.strategy, plan.tool)
+    options += [*plan.replay_options, *strategy_options(plan.strategy, plan.tool)]
     return suggest_command("plan", *options)
 
 

@@ -257,6 +257,7 @@ async def _build_plan(
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
         snapshot_path="" if plan.had_quorum or kind != "abort" else plan.snapshot_path,
+        replay=None if plan.had_quorum or kind != "abort" else plan.replay,
     )
 
 

@@ -7,12 +7,14 @@ because it may be executed on another laptop than the one that made the plan.
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.adapters.stores.file_type import is_readable_in_place
+from orchestrator.app.replay.snapshot import repeat_replay
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.archives import archive_push_sources
 from orchestrator.app.sources.locations import fetch_snapshot, private_spool
@@ -20,6 +22,7 @@ from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocati
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Push
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
 from orchestrator.errors import HaltedError, UsageError, suggest_external
@@ -107,7 +110,7 @@ class PushSources:
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
         if is_verified or await source.sha256(source.size_bytes) == sha256:
             return source
-        if self.snapshot:
+        if self.snapshot and not self.plan.replay:  # a replay can start from the file, if that is its base
             raise self._missing_snapshot_error(f"{path} is not the run's file", sha256)
         return None
 
@@ -128,6 +131,8 @@ class PushSources:
 
     async def _from_original_address(self, push: Push) -> PushSource:
         """Return the snapshot from the address in the plan, fetching it only once for all masters."""
+        if self.plan.replay:
+            return await self._from_replay(push, self.plan.replay)
         location = parse_location(self.plan.snapshot_path)
         needs_unpacking = isinstance(location, LocalLocation) and not is_readable_in_place(location.path)
         if not needs_unpacking and not isinstance(location, SftpLocation | ObjectStoreLocation):
@@ -142,6 +147,21 @@ class PushSources:
                 source = FileSource(fetched.path)
                 if await source.sha256(source.size_bytes) != push.sha256:
                     raise self._missing_snapshot_error(f"{location} is not the run's file", push.sha256)
+                self._file = source
+        return self._file
+
+    async def _from_replay(self, push: Push, replay: ReplayFacts) -> PushSource:
+        """Make the snapshot again from its base and the WAL, only once for all masters."""
+        async with self._lock:
+            if self._file is None:
+                location = LocalLocation(str(self.snapshot)) if self.snapshot else parse_location(replay.base)
+                if isinstance(location, LocalLocation) and not os.path.isfile(location.path):  # noqa: PTH113, ASYNC240
+                    raise self._missing_snapshot_error("the run's base is not on this laptop", replay.base_sha256)
+                spool = self._stack.enter_context(private_spool())
+                base = await fetch_snapshot(location, spool, self.cluster.reporter, self.cluster)
+                source = FileSource(await repeat_replay(base, replay, spool, self.cluster))
+                if await source.sha256(source.size_bytes) != push.sha256:
+                    raise self._missing_snapshot_error(f"{location} is not the run's base", replay.base_sha256)
                 self._file = source
         return self._file
 

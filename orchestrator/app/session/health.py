@@ -46,11 +46,12 @@ async def examine_health(
     revision = common_revision(members)
     cluster.reporter.note("comparing the members' data")
     # Query one member at a time, because computing a HashKV blocks the member's writes.
-    hashes = {host: await _query_hash_kv(cluster, facts, revision) for host, facts in members.items()}
+    hashes = {host: await query_hash_kv(cluster, facts, revision) for host, facts in members.items()}
     return (*findings, *compare_hashes(hashes, revision))
 
 
-async def _query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | ResponseError:
+async def query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | ResponseError:
+    """Return a member's HashKV at a revision, or the reason why it has reported none."""
     assert facts.member.config is not None
     values = {**peer_values(facts.member.config), "revision": str(revision)}
     output = await cluster.query(

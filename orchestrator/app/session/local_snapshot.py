@@ -10,11 +10,15 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
+
+if TYPE_CHECKING:
+    from orchestrator.core.model.replay import ReplayFacts
 
 LAPTOP = "laptop"
 """The name under which progress on this machine is shown, in place of a host's name."""
@@ -28,13 +32,17 @@ class ReadableSnapshot:
         path: The file to read.
         address: The snapshot's original location, in a form that also identifies it on another laptop.
         origin: The snapshot's location on a master, if it came from one.
-        metadata: The content of the `.json` file next to the backup. It is empty if there is no such file.
+        metadata: The content of the backup's `.json` file, or empty if there is none.
+        replay: How the file was made from the snapshot at ``address`` and the WAL, if it was.
+        point_options: The command-line options that select the same moment again, if the file is of a chosen moment.
     """
 
     path: Path
     address: str
     origin: HostLocation | None = None
     metadata: bytes = b""
+    replay: ReplayFacts | None = None
+    point_options: tuple[str, ...] = ()
 
 
 def resolve_database_file(location: LocalLocation) -> LocalLocation:

@@ -11,6 +11,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.transfer.relay import Relay
@@ -31,6 +32,7 @@ class OptionalPlanFields(TypedDict, total=False):
     relay: Relay | None
     snapshot: SnapshotFacts
     snapshot_path: str
+    replay: ReplayFacts | None
     inventory_path: str
     overrides: tuple[str, ...]
     findings: tuple[Finding, ...]

@@ -6,6 +6,7 @@ only a remote snapshot needs are inside the functions, so that commands on a loc
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import (
     AbstractAsyncContextManager,
@@ -45,9 +46,12 @@ ReporterFactory = Callable[[], AbstractContextManager[Reporter]]
 
 @asynccontextmanager
 async def connect_with_snapshot(
-    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster]
+    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], before_s: float = math.inf
 ) -> AsyncIterator[tuple[Cluster, ReadableSnapshot]]:
-    """Connect, and yield the cluster and the snapshot. A missing local file is refused before any login."""
+    """Connect, and yield the cluster and the snapshot. A missing local file is refused before any login.
+
+    Among several backups, one from before the time ``before_s`` is chosen.
+    """
     from orchestrator.app.sources.catalog import resolve_snapshot_location
     from orchestrator.app.sources.locations import readable_snapshot
 
@@ -59,7 +63,9 @@ async def connect_with_snapshot(
         require_snapshot_file(Path(requested.path))
     async with (
         cluster_context as cluster,
-        readable_snapshot(await resolve_snapshot_location(requested, cluster), cluster.reporter, cluster) as source,
+        readable_snapshot(
+            await resolve_snapshot_location(requested, cluster, before_s), cluster.reporter, cluster
+        ) as source,
     ):
         with errors_with_original_name(source):
             yield cluster, source

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext
@@ -68,21 +69,28 @@ async def newest_backup_at(
 
 
 async def resolve_snapshot_location(
-    requested: Location | NewestInDirectory | LatestScheduled, cluster: Cluster
+    requested: Location | NewestInDirectory | LatestScheduled, cluster: Cluster, before_s: float = math.inf
 ) -> Location:
     """Resolve the operator's `--snapshot` argument to the location of one file.
 
-    For a directory or `latest`, this is the cluster's newest good backup. Raises OrchestratorError.
+    For a directory or `latest`, this is the cluster's newest good backup from before the time ``before_s``, if there is
+    one. Raises OrchestratorError.
     """
+
+    def pick(backups: Iterable[StoredBackup], name: str, where: str, step: NextStep, now_s: float) -> StoredBackup:
+        backups = tuple(backups)
+        earlier = [backup for backup in backups if backup.good and backup.taken_at_s <= before_s]
+        return newest_good_backup(earlier if earlier and before_s < now_s else backups, name, where, step, now_s)
+
     if isinstance(requested, LatestScheduled):
-        return _announce_choice(cluster, *await newest_scheduled_backup(cluster))
+        return _announce_choice(cluster, *await newest_scheduled_backup(cluster, pick))
     if isinstance(requested, LocalLocation) and _is_directory(requested):
         requested = NewestInDirectory(requested)
     if not isinstance(requested, NewestInDirectory):
         return requested
     try:
         return _announce_choice(
-            cluster, *await newest_backup_at(requested.location, cluster.inventory.cluster, cluster)
+            cluster, *await newest_backup_at(requested.location, cluster.inventory.cluster, cluster, pick)
         )
     except UsageError:
         if not (only_snapshot := lone_snapshot(await list_backups_at(requested.location, cluster))):

@@ -128,6 +128,8 @@ def salvage_lines(
     candidates: Sequence[SalvageCandidate],
     failed: Mapping[str, str],
     unreachable: Mapping[str, str],
+    *,
+    is_replayed: bool = False,
 ) -> tuple[tuple[str, str], ...]:
     """Return labelled lines that say what was saved, and how far each master's WAL reached."""
     saved = metadata.snapshot
@@ -136,11 +138,11 @@ def salvage_lines(
         ("content", f"revision {saved.revision}, {pluralize(saved.live_keys, 'key')}, HashKV {saved.hash_kv}"),
     ]
     for candidate in candidates:
-        taken = "taken: " if candidate.host == metadata.host else ""
+        taken = "taken: " if candidate.host == metadata.host and not is_replayed else ""
         failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
         lines.append((candidate.host, f"{taken}{candidate.description}{failure}"))
     candidate_hosts = {candidate.host for candidate in candidates}
-    if metadata.host in failed:
+    if metadata.host in failed and not is_replayed:
         lines.append(("may be missing", describe_missing_writes(metadata)))
     lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
     lines += [(host, f"not read, and it may have newer writes: {reason}") for host, reason in unreachable.items()]

@@ -22,6 +22,7 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import Command
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.restored import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.transfer.relay import Relay
@@ -31,10 +32,11 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
-PLAN_FORMAT = 2
+PLAN_FORMAT = 3
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
+Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the old release e244001.
@@ -260,7 +262,9 @@ class Plan(Frozen):
         run: The id of the run that executes this plan.
         tool_version: The version of `orchestrator` that made the plan. It is unrelated to ``tool``.
         tool_build: The digest of that version's source code and templates.
-        snapshot_path: The location from which the snapshot was read.
+        snapshot_path: The location from which the snapshot, or the base of its replay, was read.
+        replay: How the snapshot was rolled forward with `--at`, if it was.
+        wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
@@ -287,6 +291,8 @@ class Plan(Frozen):
     inventory: Inventory
     snapshot: SnapshotFacts | None = None
     snapshot_path: str = ""
+    replay: ReplayFacts | None = None
+    wal_hint: str = ""
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()
@@ -334,6 +340,11 @@ class Plan(Frozen):
         plan = super().model_copy(update=update, deep=deep)
         plan._stored = b""
         return plan
+
+    @property
+    def replay_options(self) -> list[str]:
+        """The command-line options that, with ``snapshot_path``, select the same snapshot again."""
+        return self.replay.options if self.replay else []
 
     @property
     def masters(self) -> tuple[str, ...]:

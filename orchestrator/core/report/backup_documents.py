@@ -9,6 +9,7 @@ from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.model.document import Document
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.frozen import Frozen, HashNumber
 
 
@@ -74,12 +75,14 @@ class SalvageDocument(_TakenDocument):
 
     Attributes:
         may_be_missing: A description of the writes that the snapshot may lack. It is set if no WAL was usable.
-        candidates: The masters that have data, starting with the one whose WAL is the most up to date.
-        silent: The unreachable masters, each with the reason. These masters may have newer writes.
+        replay: How the snapshot was made from a backup and the WAL, if it was.
+        candidates: The masters that have data, best first.
+        silent: The unreachable masters, each with the reason. They may have newer writes.
     """
 
     kind: Literal["salvage"] = "salvage"
     may_be_missing: str = ""
+    replay: ReplayFacts | None = None
     candidates: tuple[WalPosition, ...]
     silent: dict[str, str]
 

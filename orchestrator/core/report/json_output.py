@@ -18,6 +18,7 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.report.backup_documents import (
@@ -168,6 +169,7 @@ def salvage_json(
     candidates: Sequence[SalvageCandidate],
     failed: Mapping[str, str],
     unreachable: Mapping[str, str],
+    replay: ReplayFacts | None = None,
 ) -> SalvageDocument:
     """Build the document for a snapshot that was salvaged from a master's data directory."""
     positions = tuple(
@@ -176,8 +178,9 @@ def salvage_json(
         )
         for candidate in candidates
     )
-    missing = describe_missing_writes(metadata) if metadata.host in failed else ""
+    missing = describe_missing_writes(metadata) if metadata.host in failed and not replay else ""
     return SalvageDocument(
+        replay=replay,
         may_be_missing=missing,
         path=path,
         facts=metadata,

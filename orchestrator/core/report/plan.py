@@ -13,6 +13,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import describe_losses
+from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable, shell_line
 
@@ -63,7 +64,8 @@ def subject_lines(plan: Plan) -> Lines:
     if snapshot := plan.snapshot:
         keys = pluralize(snapshot.live_keys, "key")
         content = f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"
-        lines += [("snapshot", plan.snapshot_path), ("", content)]
+        lines += [("snapshot", f"{plan.snapshot_path}{', rolled forward' if plan.replay else ''}"), ("", content)]
+        lines += replay_lines(plan.replay) if plan.replay else ()
     return tuple((label, printable(value)) for label, value in lines)
 
 
@@ -77,6 +79,8 @@ def _describe_workers(plan: Plan) -> str:
 def summary_lines(plan: Plan) -> Lines:
     """Return the lines that say how long the run takes, what is lost, and up to which phase it can be aborted."""
     lines = [("time", _describe_time(plan)), *lost_lines(plan)]
+    if plan.wal_hint:
+        lines.append(("instead", plan.wal_hint))
     if plan.snapshot and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
     return tuple((label, printable(value)) for label, value in lines)

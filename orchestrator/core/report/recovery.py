@@ -10,6 +10,7 @@ from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.document import Document
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.text import pluralize, truncate_list
@@ -63,6 +64,7 @@ class RecoveryDocument(Document):
 
     kind: Literal["recovery"] = "recovery"
     snapshot: str
+    replay: ReplayFacts | None = None
     cluster: str
     written: int | None
     objects: tuple[RecoveredObject, ...]

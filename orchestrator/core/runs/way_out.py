@@ -60,7 +60,7 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     snapshot = f"{host.name}:{host.paths.state}/{plan.undoes if plan.is_undo else plan.run}/snapshot.db"
     is_staged = plan.is_undo or phase not in (PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.RESOLVE)
     options = ["--snapshot", snapshot if is_staged else plan.snapshot_path, "--take-over", plan.run]
-    options += without_options(plan)
+    options += [*(() if is_staged else plan.replay_options), *without_options(plan)]
     options += [word for member in plan.inventory.gone for word in ("--gone", member)]
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
     # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of

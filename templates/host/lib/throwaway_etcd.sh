@@ -16,7 +16,7 @@ enter_work_directory() { # DIRECTORY: creates it afresh, enters it, and has it d
     mkdir "$folder" || exit 1
     cd "$folder" || exit 1
 }
-start_etcd() { # BINARY SECONDS OPTION...: starts etcd for at most SECONDS, and waits until it serves. Fails if it exits.
+launch_etcd() { # BINARY SECONDS OPTION...: starts etcd for at most SECONDS.
     may_run "$1" || exit 1
     exec 8<"$1" || exit 1
     limit=$2
@@ -24,9 +24,15 @@ start_etcd() { # BINARY SECONDS OPTION...: starts etcd for at most SECONDS, and 
     timeout -k 10 "$limit" /proc/self/fd/8 "$@" --listen-client-urls unix://client:0 --advertise-client-urls unix://client:0 \
         --listen-peer-urls unix://peer:0 >log 2>&1 &
     etcd_process=$!
+}
+etcd_is_running() { # Prints the end of etcd's log if it has exited.
+    kill -0 "$etcd_process" 2>/dev/null || { tail -n 5 log; etcd_process=; return 1; }
+}
+start_etcd() { # BINARY SECONDS OPTION...: like launch_etcd, but waits until etcd serves. Fails if it exits.
+    launch_etcd "$@"
     # etcd logs this line once it has applied its WAL and one new entry of its own (etcd, server/embed/serve.go).
     until grep -q 'ready to serve client requests' log; do
-        kill -0 "$etcd_process" 2>/dev/null || { tail -n 5 log; etcd_process=; return 1; }
+        etcd_is_running || return 1
         sleep 0.2
     done
 }

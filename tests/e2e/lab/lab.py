@@ -56,7 +56,8 @@ mkdir -m 0700 {DATA}
 cp -a {SEED}/member {DATA}/member
 """
 # etcd may exit on its own between the two Docker commands.
-_DESTROY = f"rm -rf {DATA}/member && {{ docker ps -q --filter name=k8s_etcd_ | xargs -r docker kill || true; }}"
+_KILL_ETCD = "{ docker ps -q --filter name=k8s_etcd_ | xargs -r docker kill || true; }"
+_DESTROY = f"rm -rf {DATA}/member && {_KILL_ETCD}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,6 +255,12 @@ class Lab:
     def damage(self, host: str) -> None:
         """Delete a master's etcd data while etcd runs, then kill etcd."""
         self.exec(host, ["sh", "-c", _DESTROY])
+
+    def damage_database(self, host: str) -> None:
+        """Replace a master's database with a file that etcd cannot open, then kill etcd. Its WAL stays."""
+        database = f"{DATA}/member/snap/db"
+        replace = f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}"
+        self.exec(host, ["sh", "-c", f"{replace} && {_KILL_ETCD}"])
 
     def kill(self, host: str) -> None:
         """Cut a host's power."""

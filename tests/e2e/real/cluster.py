@@ -151,6 +151,11 @@ class RealCluster:
         database = f"{self.layout.data}/member/snap/db"
         self._kill_etcd_after(host, f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}")
 
+    def compact(self) -> None:
+        """Discard etcd's history, as the API servers do every five minutes."""
+        revision = self.etcdctl("get", "none")["header"]["revision"]
+        self._run_etcdctl("compaction", str(revision), "--physical")
+
     def _kill_etcd_after(self, host: str, command: str) -> None:
         kill = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
         self.machines.shell(host, f"{command} || exit 1; {{ {kill}; }} 2>/dev/null; true")
@@ -170,6 +175,9 @@ class RealCluster:
 
     def etcdctl(self, *arguments: str, host: str = "") -> Any:
         """Run etcdctl against one master's member (by default the first), and return its parsed JSON."""
+        return json.loads(self._run_etcdctl(*arguments, host=host))
+
+    def _run_etcdctl(self, *arguments: str, host: str = "") -> str:
         environment = {
             "ETCDCTL_ENDPOINTS": f"https://{self.machines.addresses[host or self.hosts.masters[0].name]}:2379",
             "ETCDCTL_CACERT": str(self.folder / "etcd-ca.crt"),
@@ -177,7 +185,7 @@ class RealCluster:
             "ETCDCTL_KEY": str(self.folder / "etcd-client.key"),
         }
         command = [str(self.folder / "bin" / "etcdctl"), "--write-out=json", *arguments]
-        return json.loads(run(command, environment=environment, within_s=TIMEOUT_S))
+        return run(command, environment=environment, within_s=TIMEOUT_S)
 
     def keys(self, prefix: str, host: str = "") -> dict[str, str]:
         """Return all keys under a prefix with their values, both base64, by a serializable read from one member."""

@@ -19,14 +19,16 @@ else
 endif
 
 # The tests that `make e2e` runs for each layout.
+ROLL_FORWARD := tests/e2e/real/test_point_in_time.py::test_backup_rolled_forward_has_the_last_write_before_all_databases_were_destroyed
 real-kubeadm: $(VENV_READY)
 	LAYOUT=kubeadm $(PYTEST) --durations=0 --durations-min=5 -m 'not soak' tests/e2e/real/test_*.py
 
 real-kublr: $(VENV_READY)
-	LAYOUT=kublr $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/kublr tests/e2e/real/test_init.py
+	LAYOUT=kublr $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/kublr tests/e2e/real/test_init.py \
+		$(ROLL_FORWARD)
 
 real-external-etcd: $(VENV_READY)
-	LAYOUT=hybrid $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_round_trip.py
+	LAYOUT=hybrid $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_round_trip.py $(ROLL_FORWARD)
 
 # All masters destroyed; one of three left; no quorum and no backup.
 test-disasters: e2e-prepare $(VENV_READY)

@@ -62,7 +62,7 @@ def test_invalid_argument_is_refused_before_any_login(
         ("finsh", "No such command 'finsh'."),
         ("backup schedul", "No such command 'schedul'."),
         ("snapshot verfy", "No such command 'verfy'. Did you mean `orchestrator snapshot verify`?"),
-        ("recover", "Missing option '--snapshot'."),
+        ("salvage", "Missing option '--to'."),
     ],
 )
 def test_only_close_and_harmless_suggestions_are_shown(

@@ -26,10 +26,15 @@ from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
+from orchestrator.core.replay.changes import ChangeVerb, ObjectChange
+from orchestrator.core.replay.inference import InferredLog
+from orchestrator.core.replay.timeline import RevisionClock
+from orchestrator.core.report.changes import changes_document
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.init_result import init_json
 from orchestrator.core.report.json_output import (
@@ -48,6 +53,7 @@ from orchestrator.core.report.json_output import (
 from orchestrator.core.report.objects import changes_json, counts_json, objects_json
 from orchestrator.core.report.recovery import recovery_json
 from orchestrator.core.report.rehearsal import rehearsal_json
+from orchestrator.core.report.replay import ReplayDocument
 from orchestrator.core.report.run_status import StatusSummary
 from orchestrator.core.report.runs import runs_json
 from orchestrator.core.runs.past import PastRun, RunHistory
@@ -137,6 +143,13 @@ SAMPLES: dict[str, BaseModel] = {
     "backup-facts": METADATA,
     "backup-list": backup_list_json("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)),
     "backup-status": backup_status_json((STATUS,), {"master-2": "timeout"}),
+    "changes": changes_document(
+        (ObjectChange(ObjectKey("namespaces", "", "shop"), ChangeVerb.DELETED, 7, is_exact=True, time_s=None),),
+        InferredLog(lambda: iter(()), 1, 9, RevisionClock()),
+        ("master-1:/wal",),
+        (),
+        ("-i", "prod.yml"),
+    ),
     "check": check_json((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)),
     "error": error_json(RefusedError("a check blocks"), "orchestrator check"),
     "fleet": FleetDocument(action="verify", clusters=(ClusterResult(cluster="a", inventory="a.yml", what="x"),)),
@@ -160,6 +173,22 @@ SAMPLES: dict[str, BaseModel] = {
     "snapshot": inspection(),
     "snapshot-diff": changes_json(CHANGES),
     "snapshot-objects": objects_json((StoredObject(ObjectKey("pods", "shop", "cart"), b"", 7),)),
+    "snapshot-replay": ReplayDocument(
+        path="b.db",
+        snapshot=METADATA.snapshot,
+        replay=ReplayFacts(
+            base="a.db",
+            base_sha256="00",
+            base_revision=1,
+            point="revision 7",
+            sources=("wal",),
+            raft_index=12,
+            revision=7,
+            time_utc=None,
+            end_revision=9,
+            end_time_utc=None,
+        ),
+    ),
     "snapshot-resources": counts_json({("pods", "shop"): 1}),
     "status": status_json(
         PLAN, RECORDS, {"master-1": CLAIM}, StatusSummary("STOPPED"), ({"kind": "torn", "line": 31},)

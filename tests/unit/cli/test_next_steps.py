@@ -39,6 +39,7 @@ STARRED_SAMPLES = {
     "without_options(plan)": ("--without", "m3"),
     "plan_options": ("--strategy", "manual"),
     "manual": ("--strategy", "manual"),
+    "plan.replay_options": ("--at", "7", "--wal", "wal"),
     "named": ("r1",),
     "what": ("priorityclasses/high", "clusterroles/shop"),
     "arguments.common_options": ("-i", "prod.yml", "--snapshot", "backup.db"),
@@ -64,6 +65,7 @@ STARRED_SAMPLES = {
 RETRIED_COMMANDS = {
     "--take-over": ("restore -i prod.yml --snapshot backup.db", "plan -i prod.yml --snapshot backup.db"),
     "": ("restore -i prod.yml --snapshot backup.db",),
+    "--at": ("restore -i prod.yml --snapshot backup.db --wal wal", "snapshot ls backup.db --wal wal"),
     "--scheduler": ("fleet verify fleet.yml --scheduler tcp://10.0.0.5:8786",),
 }
 """The commands to retry, by the first added option. Other options are tried with `restore` and `apply`."""

@@ -18,7 +18,10 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_attempt_name
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
@@ -30,6 +33,7 @@ _SETTLE_S = 10.0
 """How long to wait for steps that are still running on the master."""
 _SWEEP = "backup.sweep"
 """The step that deletes the snapshots that interrupted backups left on the master more than a day ago."""
+_TAKE, _STAGE_ETCD = "backup.take", "stage.etcd"
 
 
 class NoSnapshotError(Exception):
@@ -52,11 +56,25 @@ class RemoteSnapshotJob:
     directory: str
     attempt: str
 
-    async def run_step(self, step: str, script: Script) -> None:
-        """Run a script on the master as the step named ``step``, and wait for it to finish."""
+    async def run_step(self, step: str, script: Script) -> str:
+        """Run a script on the master as the step named ``step``, and return its output."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"the snapshot failed: {outcome.last_line}")
+        return outcome.log
+
+    async def stage_etcd(self, etcd: EtcdConfig, local_binary: Path | None) -> str:
+        """Return the path of an etcd binary on the master: the laptop's, the member's own, or a copy from its image."""
+        if etcd.program and not local_binary:
+            return etcd.program
+        binary = f"{self.directory}/etcd"
+        if local_binary:
+            await self.upload(local_binary, "etcd")
+        values = etcd_binary_values(etcd, binary, is_supplied=bool(local_binary))
+        await self.run_step(
+            _STAGE_ETCD, Script(file=step_script(_STAGE_ETCD), values={**values}, timeout_s=timeouts.COPY_S)
+        )
+        return binary
 
     async def upload(self, path: Path, name: str) -> None:
         """Upload a file from the laptop to the run's directory on the master."""
@@ -83,7 +101,7 @@ class RemoteSnapshotJob:
             raise NoSnapshotError(str(error)) from error
         if received != sha256:
             raise NoSnapshotError("the received file differs from the sent one: wrong sha256")
-        return _verify_snapshot(spool.part_path(name))
+        return verify_download(spool.part_path(name))
 
 
 @asynccontextmanager
@@ -105,14 +123,22 @@ async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> A
         yield job
     finally:
         snapshot = f"{job.directory}/safety.db"
-        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{job.directory}/etcd"))
+        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{snapshot}.wal", f"{job.directory}/etcd"))
         outcome = await remote.run_action("backup.remove", attempt, command)
         if outcome.result is not ActionResult.DONE:
             cluster.reporter.note(f"{host}: could not delete {snapshot}: {outcome.detail}")
 
 
-def _verify_snapshot(part: Path) -> SnapshotFacts:
-    """Verify a downloaded snapshot and return its facts. Raises NoSnapshotError if the file is damaged."""
+async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
+    """Take a member's snapshot into the spool's file ``name``, and return its facts. Raises NoSnapshotError."""
+    script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
+    async with remote_snapshot_job(cluster, facts, run) as job:
+        await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
+        return await job.download(spool, name)
+
+
+def verify_download(part: Path) -> SnapshotFacts:
+    """Verify a snapshot in a spool, and return its facts with those of its cluster. Raises NoSnapshotError."""
     reader = ContentsReader()
     try:
         facts = open_snapshot(part, reader).facts

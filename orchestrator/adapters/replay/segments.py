@@ -1,0 +1,78 @@
+"""Find the segments of a WAL in the laptop's directories, and unpack a segment into memory."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from orchestrator.adapters.stores.age import decrypt_bytes
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
+from orchestrator.core.hosts.compression import decompress_output
+from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, list_segments
+from orchestrator.errors import UsageError, suggest_external
+from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, read_last_position, read_owner
+
+
+def find_local_sources(directory: Path) -> list[WalSource]:
+    """Return the WALs in a directory: a WAL directory, etcd's data directory, or a directory of scheduled backups.
+
+    Raises UsageError if there is none.
+    """
+    try:
+        os.listdir(directory)  # noqa: PTH208 - `glob` would hide the error
+        candidates = (
+            directory,
+            directory / "wal",
+            directory / "member/wal",
+            *directory.glob("*/"),
+            *directory.glob("wal/*/"),
+        )
+        sources = [source for path in dict.fromkeys(candidates) if (source := _describe(path))]
+    except OSError as error:
+        raise UsageError(
+            f"cannot read the WAL in {directory}: {error.strerror}", suggest_external("ls", "-ld", str(directory))
+        ) from error
+    if not sources:
+        raise UsageError(
+            f"{directory} has no segments of etcd's WAL (*.wal)", suggest_external("ls", "-l", str(directory))
+        )
+    return sources
+
+
+def _describe(directory: Path) -> WalSource | None:
+    segments = list_segments(path.name for path in directory.glob("*.wal*"))
+    if not segments:
+        return None
+    if not segments[-1].file.endswith(".wal"):
+        return WalSource("", str(directory), SourceKind.ARCHIVE, segments)
+    last = directory / segments[-1].file
+    content = read_segment_file(last).rstrip(b"\0")
+    tail = content[max(0, len(content) - TAIL_BYTES) // 8 * 8 :] + bytes(8)  # the last frame may end with zeros
+    owner, end = read_owner(content[:256]), read_last_position(tail)
+    return WalSource("", str(directory), SourceKind.LIVE, segments, owner, end, int(last.stat().st_mtime))
+
+
+def read_segment_file(path: Path) -> bytes:
+    """Return the stored bytes of a segment, but no more than a segment can have. Raises OSError."""
+    with path.open("rb") as file:
+        return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES))
+
+
+def unpack_segment(stored: bytes, name: str) -> memoryview:
+    """Decrypt and decompress a segment as needed. Raises WalError, or UsageError if the secret key is missing."""
+    if name.endswith(".age"):
+        identity = os.environ.get(IDENTITY_FILE_VARIABLE)
+        if not identity:
+            raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
+        stored = decrypt_bytes(stored, Path(identity), name)
+    if not stored.startswith(b"\x1f\x8b"):
+        return memoryview(stored)
+    content = bytearray()
+    try:
+        for piece in decompress_output(memoryview(stored), MAX_SEGMENT_BYTES):
+            content += piece
+    except ResponseError as error:
+        raise WalError(str(error)) from error
+    return memoryview(content).toreadonly()

@@ -1,0 +1,80 @@
+"""The `changes` command, and the writes of a WAL for which there is no snapshot to start from."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from orchestrator.adapters.replay.files import open_scratch
+from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.replay.wal import WalAccess
+from orchestrator.app.sources.locations import private_spool
+from orchestrator.core.replay.changes import ChangeFilter, list_changes
+from orchestrator.core.replay.inference import InferredLog, WriteInference
+from orchestrator.core.replay.sources import in_order_of_preference
+from orchestrator.core.report.changes import ChangesDocument, changes_document
+from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.kubernetes.registry import KeyCounter
+
+_USUAL_VOTERS = 3
+"""Assumed without an inventory. It only decides whether a WAL's last, unmarked entries are listed."""
+
+
+@dataclass(frozen=True, slots=True)
+class WalWrites:
+    """The writes of a WAL.
+
+    Attributes:
+        prefix: The prefix of Kubernetes' keys.
+        sources: The directories that were read.
+        gap: What is missing between the first write and the last; empty if nothing is.
+        end_note: Why there may be later writes; empty if there are none.
+    """
+
+    log: InferredLog
+    prefix: bytes
+    sources: tuple[str, ...]
+    gap: str
+    end_note: str
+
+
+@asynccontextmanager
+async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool) -> AsyncIterator[WalWrites]:
+    """Read the newest history as far back as any member has it. Raises RefusedError if no WAL can be read.
+
+    If no copy is free of gaps, the one that ends last is read across its gaps.
+    """
+    if not wal.sources:
+        raise RefusedError(
+            f"no WAL was found: {wal.unread_note or 'the masters have no data'}", suggest_command("check")
+        )
+    newest = in_order_of_preference(wal.sources)[0]
+    peers = [source for source in wal.sources if source.is_peer_of(newest)]
+    voters = len(wal.cluster.inventory.masters) if wal.cluster else _USUAL_VOTERS
+    keys, gap = KeyCounter(), ""
+
+    def count_and_select(key: bytes) -> bool:
+        keys.add(key)
+        return is_wanted(key)
+
+    for sources, allows_gaps in ((peers, False), ([newest], True)):
+        with open_scratch(spool.path) as scratch:
+            first_index = min(source.segments[0].first_index for source in sources)
+            inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
+            sequence = await wal.read(inference, sources)
+            if sequence.used and (allows_gaps or not sequence.obstacle):
+                used = tuple(dict.fromkeys(map(str, sequence.used)))
+                yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)
+                return
+            gap = sequence.obstacle
+    raise RefusedError(f"no WAL can be read: {gap}")
+
+
+async def find_changes(wal: WalAccess, wanted: ChangeFilter, recover_options: Sequence[str]) -> ChangesDocument:
+    """List the wanted changes. ``recover_options`` go into the commands that undo a deletion."""
+    with private_spool() as spool:
+        async with infer_writes(wal, wanted.may_want, spool) as writes:
+            changes = list_changes(writes.log.writes(), writes.prefix, wanted)
+    notes = list(filter(None, (writes.gap, writes.end_note, wal.unread_note)))
+    return changes_document(changes, writes.log, writes.sources, notes, recover_options)

@@ -1,0 +1,167 @@
+"""Let a real etcd replay the same entries, on the laptop or on a master, and return the HashKV that it reaches."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import shutil
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from orchestrator.adapters.rehearsal.etcd import EtcdBinaries, TemporaryEtcd, read_version_line
+from orchestrator.adapters.stores.spool import Spool, create_private_file
+from orchestrator.app.replay.wal import WalAccess
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.sources.remote_snapshot import NoSnapshotError, remote_snapshot_job
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.outcome import Command
+from orchestrator.core.plans.steps import step_script
+from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
+from orchestrator.errors import OrchestratorError, UsageError
+from orchestrator.etcd.bbolt import Database
+from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_versions
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.etcd.versions import minor_version
+
+_STEP = "backup.replay"
+_DATABASE, _WAL = "member/snap/db", f"member/wal/{WAL_FILE}"
+_POLL_S = 0.05
+
+
+@dataclass(frozen=True, slots=True)
+class RealReplay:
+    """What a real etcd has reached. ``description`` names its version and where it ran."""
+
+    description: str
+    result: HashKv
+
+
+@dataclass(frozen=True, slots=True)
+class RealEtcd:
+    """An etcd that can replay: a binary on the laptop or, without one, that of the first master where it works.
+
+    Attributes:
+        upload: The operator's binary, which does not run on the laptop.
+    """
+
+    wal: WalAccess
+    local: EtcdBinaries | None
+    upload: Path | None = None
+
+    async def replay(self, base: ParsedSnapshot, requests: Iterable[bytes], spool: Spool) -> RealReplay:
+        """Apply the requests to a copy of the snapshot. Raises OrchestratorError if no etcd gets to the end."""
+        directory = spool.path / "etcd"
+        await asyncio.to_thread(_write_data_directory, directory, base.database, requests)
+        try:
+            if self.local:
+                self.wal.reporter.note(f"confirming the replay with etcd {self.local.version} on this laptop")
+                return await _replay_on_laptop(self.local, directory)
+            return await self._replay_on_a_master(directory)
+        except (NoSnapshotError, ResponseError) as error:
+            raise OrchestratorError(
+                f"no real etcd could confirm the replay: {error}; name another binary with --etcd FILE"
+            ) from error
+        finally:
+            shutil.rmtree(directory, ignore_errors=True)
+
+    async def _replay_on_a_master(self, directory: Path) -> RealReplay:
+        assert self.wal.cluster is not None
+        reasons = []
+        for facts in _masters(self.wal):
+            self.wal.reporter.note(f"confirming the replay with a temporary etcd on {facts.host}")
+            try:
+                return await _replay_on(self.wal.cluster, facts, directory, self.upload)
+            except (NoSnapshotError, ResponseError) as error:
+                reasons.append(f"{facts.host}: {error}")
+        raise NoSnapshotError("; ".join(reasons))
+
+
+def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) -> RealEtcd | None:
+    """Choose the operator's binary, or an etcd of the snapshot's minor version on the PATH, or the masters' own.
+
+    Return None if there is none. Raises UsageError if the operator's binary can run nowhere.
+    """
+    if binary:
+        try:
+            return RealEtcd(wal, _describe_binary(str(binary.absolute())))
+        except UsageError:
+            if not binary.is_file() or not _masters(wal):
+                raise
+            return RealEtcd(wal, None, binary)
+    with suppress(UsageError):
+        installed = _describe_binary(path) if (path := shutil.which("etcd")) else None
+        if installed and minor_version(installed.version) == minor_version(base.facts.cluster_version or ""):
+            return RealEtcd(wal, installed)
+    return RealEtcd(wal, None) if _masters(wal) else None
+
+
+def _masters(wal: WalAccess) -> list[HostFacts]:
+    return [facts for facts in wal.facts_by_host.values() if facts.member.config]
+
+
+def _describe_binary(path: str) -> EtcdBinaries:
+    # The data directory is complete, so `true` takes the place of the restore tool.
+    return EtcdBinaries(path, "true", read_version_line(path).removeprefix("etcd Version: "))
+
+
+def _write_data_directory(directory: Path, base: Database, requests: Iterable[bytes]) -> None:
+    directory.mkdir(mode=0o700)
+    for name in (_DATABASE, _WAL):
+        (directory / name).parent.mkdir(parents=True)
+    with create_private_file(directory / _DATABASE) as file:
+        file.write(base.buffer[: base.meta.size_bytes])
+        meta_pages = detach_from_cluster(base, file.write)
+        file.seek(0)
+        file.write(meta_pages)
+    with create_private_file(directory / _WAL) as file:
+        file.writelines(wal_frames(requests))
+
+
+async def _replay_on_laptop(binaries: EtcdBinaries, directory: Path) -> RealReplay:
+    with TemporaryEtcd(binaries, directory, directory, is_hashed=False) as etcd:
+        try:
+            async with asyncio.timeout(timeouts.COPY_S):
+                while FINISHED_URL not in await asyncio.to_thread(etcd.query_peer, "/members", ""):
+                    if etcd.has_exited():
+                        raise ResponseError(f"etcd has exited: {etcd.last_log_line()}")
+                    await asyncio.sleep(_POLL_S)
+        except TimeoutError as error:
+            raise ResponseError(f"etcd has not finished: {etcd.last_log_line()}") from error
+        body = await asyncio.to_thread(etcd.query_peer, "/members/hashkv", '{"revision":0}')
+    return RealReplay(f"etcd {binaries.version} on this laptop", parse_hash_kv(body))
+
+
+async def _replay_on(cluster: Cluster, facts: HostFacts, directory: Path, local_binary: Path | None) -> RealReplay:
+    assert facts.member.config is not None
+    async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock)) as job:
+        binary = await job.stage_etcd(facts.member.config, local_binary)
+        has_gzip = (await job.remote.query(Command(("sh", "-c", "command -v gzip")))).exit_code == 0
+        for name, remote_name in ((_DATABASE, "safety.db"), (_WAL, "safety.db.wal")):
+            await job.upload(
+                await asyncio.to_thread(_compress, directory / name) if has_gzip else directory / name, remote_name
+            )
+        values = {
+            "program": binary,
+            "seconds": str(timeouts.COPY_S),
+            "finished": FINISHED_URL,
+            "compressed": "yes" * has_gzip,
+        }
+        log = await job.run_step(_STEP, Script(file=step_script(_STEP), values={**values}, timeout_s=timeouts.COPY_S))
+    versions, hash_kv = ["", "", *filter(None, log.splitlines())][-2:]
+    return RealReplay(f"etcd {parse_versions(versions).server} on {facts.host}", parse_hash_kv(hash_kv))
+
+
+def _compress(path: Path) -> Path:
+    target = path.with_name(f"{path.name}.gz")
+    with (
+        path.open("rb") as source,
+        create_private_file(target) as file,
+        gzip.open(file, "wb", compresslevel=1) as compressed,
+    ):
+        shutil.copyfileobj(source, compressed, 1 << 20)
+    return target

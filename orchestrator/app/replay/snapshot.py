@@ -1,0 +1,203 @@
+"""Make the snapshot of any moment from an older snapshot, the base, and the WAL."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import Enum, auto
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from orchestrator.adapters.replay.files import RequestRecorder, open_scratch, write_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.replay.checks import check_replay
+from orchestrator.app.replay.wal import WalAccess, open_wal
+from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
+from orchestrator.core.backups.catalog import read_backup_metadata
+from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
+from orchestrator.core.replay.point import AtTime, Point, describe_point
+from orchestrator.core.replay.replay import Replay
+from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION, ReplayPosition, locate, snapshot_buckets
+from orchestrator.core.text import format_utc
+from orchestrator.errors import RefusedError, UsageError
+from orchestrator.etcd.bbolt import CorruptError
+from orchestrator.etcd.history import ScratchFile
+from orchestrator.etcd.members import HashKv
+from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
+from orchestrator.etcd.wire import WireError
+from orchestrator.formats import FormatError
+from orchestrator.kubernetes.registry import KeyCounter
+from orchestrator.ports import Reporter
+
+if TYPE_CHECKING:
+    from orchestrator.app.replay.real_etcd import RealEtcd
+    from orchestrator.app.session.cluster import Cluster
+
+_CONFIRMED_TRANSACTION = 3
+"""bbolt's transaction number in a confirmed file. Any small number would do; a fixed one makes the file repeatable."""
+
+
+class Confirmation(Enum):
+    """Whether a real etcd replays the same entries, too. A file may replace a whole cluster only if one has."""
+
+    SKIP = auto()
+    IF_POSSIBLE = auto()
+    REQUIRED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class ReplayRequest:
+    """The moment that the operator wants, and where to get the WAL and a real etcd.
+
+    Attributes:
+        wal_directories: Directories on the laptop. Without any, the WAL comes from the masters.
+        etcd: An etcd binary for the confirmation.
+    """
+
+    point: Point
+    wal_directories: tuple[Path, ...] = ()
+    confirmation: Confirmation = Confirmation.SKIP
+    etcd: Path | None = None
+    allow_unhashed: bool = False
+
+    @property
+    def latest_base_s(self) -> float:
+        """The latest time at which a usable base can have been taken, as far as the point tells."""
+        return self.point.moment.timestamp() if isinstance(self.point, AtTime) else math.inf
+
+
+async def replay_snapshot(
+    source: ReadableSnapshot, request: ReplayRequest, spool: Spool, reporter: Reporter, cluster: Cluster | None
+) -> ReadableSnapshot:
+    """Write the snapshot of the requested moment into the spool. Raises RefusedError unless it is exact."""
+    wal = await open_wal(request.wal_directories, reporter, cluster)
+    base, prefix = _open_base(source, reporter, allow_unhashed=request.allow_unhashed)
+    real_etcd = _choose_real_etcd(base, wal, request)
+    path = spool.part_path("replayed")
+    with open_scratch(spool.path) as scratch, open_scratch(spool.path) as recorded:
+        recorder = RequestRecorder(recorded)
+        replay = _start_replay(source, base, scratch, recorder if real_etcd else None)
+        sequence = await wal.read(replay)
+        obstacle = "; ".join(filter(None, (sequence.obstacle, sequence.obstacle and wal.unread_note)))
+        position = locate(replay, request.point, prefix, obstacle)
+        checks = await check_replay(replay, sequence, wal)
+        reporter.note(f"writing the snapshot of revision {position.revision}")
+        writing = asyncio.to_thread(_write, replay, position, path, is_confirmed=bool(real_etcd))
+        if real_etcd:
+            real, facts = await asyncio.gather(
+                real_etcd.replay(base, recorder.requests(position.raft_index), spool), writing
+            )
+            checks.append(_require_same_result(real.description, real.result, facts))
+        else:
+            facts = await writing
+            if request.confirmation is not Confirmation.SKIP:
+                detail = "a real etcd's own replay: none of this version was found; name one with --etcd FILE"
+                checks.append(ReplayCheck(name="real-etcd", has_passed=False, detail=detail))
+    replay_facts = ReplayFacts(
+        base=source.address,
+        base_sha256=base.facts.sha256,
+        base_revision=base.facts.revision,
+        point=describe_point(request.point),
+        sources=tuple(dict.fromkeys(map(str, sequence.used))),
+        wal_directories=tuple(str(directory.absolute()) for directory in request.wal_directories),
+        raft_index=position.raft_index,
+        revision=position.revision,
+        time_utc=_utc(replay.clock.time_at(position.revision)),
+        end_revision=replay.machine.revision,
+        end_time_utc=_utc(replay.clock.time_at(replay.machine.revision)),
+        end_note="; ".join(filter(None, (sequence.end_note, wal.unread_note))),
+        checks=tuple(checks),
+        is_confirmed=bool(real_etcd),
+    )
+    return ReadableSnapshot(
+        path,
+        source.address,
+        metadata=_inherit_metadata(source, base, facts),
+        replay=replay_facts,
+        point_options=tuple(replay_facts.options),
+    )
+
+
+async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spool, cluster: Cluster) -> Path:
+    """Make a plan's snapshot again. The caller compares its sha256, which also proves that it was confirmed.
+
+    The plan's directories are on the laptop that made it; if they are not here, the masters' WALs are used. Raises
+    RefusedError if no WAL reaches the plan's point any more.
+    """
+    directories = [Path(directory) for directory in facts.wal_directories if os.path.isdir(directory)]  # noqa: PTH112, ASYNC240
+    wal = await open_wal(directories, cluster.reporter, cluster)
+    base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
+    path = spool.part_path("replayed")
+    with open_scratch(spool.path) as scratch:
+        replay = _start_replay(source, base, scratch, None)
+        sequence = await wal.read(replay)
+        if replay.index < facts.raft_index:
+            reason = sequence.obstacle or sequence.end_note or "the WAL ends before it"
+            raise RefusedError(f"the plan's revision {facts.revision} cannot be replayed again: {reason}")
+        position = ReplayPosition(facts.raft_index, facts.revision)
+        await asyncio.to_thread(_write, replay, position, path, is_confirmed=facts.is_confirmed)
+    return path
+
+
+def _open_base(source: ReadableSnapshot, reporter: Reporter, *, allow_unhashed: bool) -> tuple[ParsedSnapshot, bytes]:
+    """Verify the base, and return it with the prefix of Kubernetes' keys."""
+    reporter.note(f"reading {source.address}")
+    keys = KeyCounter()
+    with reading_progress(source.path, reporter) as progress:
+        return open_snapshot(source.path, keys, allow_unhashed=allow_unhashed, progress=progress), keys.prefix()
+
+
+def _start_replay(
+    source: ReadableSnapshot, base: ParsedSnapshot, scratch: ScratchFile, recorder: RequestRecorder | None
+) -> Replay:
+    try:
+        return Replay(base, scratch, recorder.add if recorder else None)
+    except (CorruptError, WireError) as error:
+        raise RefusedError(f"snapshot {source.address}: the file is corrupt: {error}") from error
+
+
+def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayRequest) -> RealEtcd | None:
+    if request.confirmation is Confirmation.SKIP:
+        return None
+    from orchestrator.app.replay.real_etcd import find_real_etcd  # imports SSH, which reading objects does not need
+
+    real_etcd = find_real_etcd(base, wal, request.etcd)
+    if real_etcd is None and request.confirmation is Confirmation.REQUIRED:
+        raise UsageError("no real etcd can confirm the replay: name a binary that runs on this laptop with --etcd FILE")
+    return real_etcd
+
+
+def _write(replay: Replay, position: ReplayPosition, path: Path, *, is_confirmed: bool) -> SnapshotFacts:
+    """Write the snapshot, and return the facts that are read back from the file."""
+    transaction = _CONFIRMED_TRANSACTION if is_confirmed else UNCONFIRMED_TRANSACTION
+    write_snapshot(path, snapshot_buckets(replay, position), replay.base.facts.page_size_bytes, transaction)
+    return open_snapshot(path).facts
+
+
+def _require_same_result(description: str, real: HashKv, written: SnapshotFacts) -> ReplayCheck:
+    expected = (written.revision, written.compacted_revision, written.hash_kv)
+    if (real.revision, real.compacted_revision, real.hash_kv) != expected:
+        raise RefusedError(
+            f"the replay differs from that of {description}: revision {written.revision} with HashKV {written.hash_kv} "
+            f"here, revision {real.revision} with HashKV {real.hash_kv} there; choose an earlier point, and report this"
+        )
+    return ReplayCheck(
+        name="real-etcd", has_passed=True, detail=f"{description} has replayed to the same HashKV, {real.hash_kv}"
+    )
+
+
+def _inherit_metadata(source: ReadableSnapshot, base: ParsedSnapshot, facts: SnapshotFacts) -> bytes:
+    """Return the base's metadata for the new file, so that a restore still compares the masters' keys with it."""
+    with suppress(FormatError):
+        metadata = read_backup_metadata(source.metadata)
+        if metadata.snapshot.sha256 == base.facts.sha256:
+            return metadata.model_copy(update={"snapshot": facts}).model_dump_json().encode()
+    return source.metadata
+
+
+def _utc(time_s: float | None) -> str | None:
+    return None if time_s is None else format_utc(time_s)

@@ -1,0 +1,117 @@
+"""Find the copies of the WAL on the masters or on the laptop, and read them one segment at a time.
+
+A segment crosses the network compressed, and is held only in memory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.call import Script
+from orchestrator.core.replay.reading import EntryConsumer, WalSequence
+from orchestrator.core.replay.sources import Segment, WalSource, parse_wal_listing
+from orchestrator.core.text import printable
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES
+from orchestrator.ports import Reporter
+
+if TYPE_CHECKING:
+    from orchestrator.app.session.cluster import Cluster
+
+
+@dataclass(frozen=True, slots=True)
+class WalAccess:
+    """The copies of the WAL that a command can read.
+
+    Attributes:
+        cluster: The connected cluster; None if the command works only with files.
+        facts_by_host: The facts of the masters that responded.
+        unread: Why the WALs of a master are unknown, for each such master.
+    """
+
+    sources: Sequence[WalSource]
+    reporter: Reporter
+    cluster: Cluster | None = None
+    facts_by_host: Mapping[str, HostFacts] = field(default_factory=dict)
+    unread: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def unread_note(self) -> str:
+        """A sentence about the masters whose WALs are unknown; empty if there are none."""
+        return "; ".join(f"the WAL of {host} was not read ({reason})" for host, reason in self.unread.items())
+
+    async def read(self, consumer: EntryConsumer, sources: Sequence[WalSource] | None = None) -> WalSequence:
+        """Pass all entries that can be reached to the consumer. Raises UsageError if a secret key is missing."""
+        sequence = WalSequence(self.sources if sources is None else sources, consumer)
+        while step := sequence.next_segment():
+            self.reporter.note(f"reading {step[0]}/{step[1].file}")
+            try:
+                await asyncio.to_thread(sequence.feed, await self._fetch(*step))
+            except WalError as error:
+                sequence.fail(f"{step[1].file}: {error}")
+        return sequence
+
+    async def _fetch(self, source: WalSource, segment: Segment) -> memoryview:
+        path = f"{source.directory}/{segment.file}"
+        if source.host:
+            assert self.cluster is not None
+            script = Script(file="observe/wal_segment.sh", values={"path": path}, timeout_s=timeouts.COPY_S)
+            output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
+            if output.exit_code != 0:
+                raise WalError(printable(output.detail or output.stderr[:200].decode("utf-8", "replace")))
+            return unpack_segment(output.stdout, path)
+        try:
+            return unpack_segment(read_segment_file(Path(path)), path)
+        except OSError as error:
+            raise WalError(error.strerror) from error
+
+
+async def open_wal(directories: Sequence[Path], reporter: Reporter, cluster: Cluster | None) -> WalAccess:
+    """Find the WAL in these directories or, without any, on the cluster's masters. Raises UsageError."""
+    local = [source for directory in directories for source in find_local_sources(directory)]
+    if cluster is None:
+        return WalAccess(local, reporter)
+    observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
+    if local:
+        return WalAccess(local, reporter, cluster, observation.facts_by_host)
+    sources, unread = await list_wals(cluster, observation.facts_by_host)
+    return WalAccess(sources, reporter, cluster, observation.facts_by_host, observation.reasons | unread)
+
+
+async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[list[WalSource], dict[str, str]]:
+    """Return the copies of the WAL on these masters, and the reason for each master that could not list them."""
+    scripts = {
+        host: Script(
+            file="observe/wal.sh",
+            values={
+                "data": etcd.data,
+                "member": etcd.member_path,
+                "wal": etcd.wal_dir,
+                "state": cluster.inventory.host(host).paths.state,
+                "cluster": cluster.inventory.cluster,
+            },
+        )
+        for host, facts in facts_by_host.items()
+        if (etcd := facts.member.config)
+    }
+    outputs = await asyncio.gather(
+        *(cluster.query(host, script, _MAX_LISTING_BYTES) for host, script in scripts.items())
+    )
+    sources: list[WalSource] = []
+    unread = {host: "its etcd configuration cannot be read" for host in facts_by_host if host not in scripts}
+    for host, output in zip(scripts, outputs, strict=True):
+        sources += parse_wal_listing(host, output.text)
+        if output.exit_code != 0:
+            unread[host] = printable(output.detail or f"exit {output.exit_code}")
+    return sources, unread
+
+
+_MAX_LISTING_BYTES = 32 << 20
+"""The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""

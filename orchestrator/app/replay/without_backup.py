@@ -1,0 +1,93 @@
+"""Get the objects of an earlier moment from the running cluster itself: from a fresh snapshot, and from the WAL."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from pathlib import Path
+
+from orchestrator.adapters.replay.files import write_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.spool import Spool, cannot_write_error
+from orchestrator.app.replay.changes import infer_writes
+from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.refusals import refuse_claimed
+from orchestrator.app.sources.locations import private_spool
+from orchestrator.app.sources.remote_snapshot import NoSnapshotError, take_snapshot
+from orchestrator.core.replay.changes import ChangeFilter
+from orchestrator.core.replay.inference import InferredLog
+from orchestrator.core.replay.point import Point, describe_point
+from orchestrator.core.replay.reconstruction import find_revision, state_entries
+from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
+from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.kubernetes.registry import KeyCounter
+
+
+async def reconstruct_objects(
+    cluster: Cluster, points: Sequence[Point], wal_directories: Sequence[Path], spool: Spool
+) -> ReadableSnapshot:
+    """Write the objects as they were at the earliest of the points into the spool, as a snapshot for `recover`.
+
+    The WAL is read only if the members' history does not reach back that far. Raises RefusedError.
+    """
+    keys = KeyCounter()
+    present = open_snapshot(await _take_snapshot(cluster, spool), keys)
+    with suppress(RefusedError):
+        return _write(present, None, points, keys.prefix(), spool)
+    wal = await open_wal(wal_directories, cluster.reporter, cluster)
+    async with infer_writes(wal, ChangeFilter().may_want, spool) as writes:
+        if writes.gap:
+            raise RefusedError(
+                f"the deletion is older than the members' history, and the WAL is incomplete: {writes.gap}"
+                "; name a backup with --snapshot"
+            )
+        return _write(present, writes.log, points, keys.prefix(), spool)
+
+
+async def _take_snapshot(cluster: Cluster, spool: Spool) -> Path:
+    """Save the members' history before the next compaction discards it."""
+    observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
+    refuse_claimed(observation)
+    serving = [facts for facts in observation.facts_by_host.values() if facts.member.has_quorum]
+    reasons = []
+    for facts in sorted(serving, key=lambda facts: facts.member.revision, reverse=True):
+        cluster.reporter.note(f"taking a snapshot on {facts.host}, before a compaction discards the deleted objects")
+        try:
+            await take_snapshot(cluster, facts, spool, "present", new_run_id(cluster.clock))
+        except NoSnapshotError as error:
+            reasons.append(f"{facts.host}: {error}")
+        else:
+            return spool.part_path("present")
+    reason = "; ".join(reasons) or "the members have no quorum"
+    raise RefusedError(f"cannot read the members' history: {reason}", suggest_command("check"))
+
+
+def _write(
+    present: ParsedSnapshot, log: InferredLog | None, points: Sequence[Point], prefix: bytes, spool: Spool
+) -> ReadableSnapshot:
+    revision, path = find_revision(present, log, points, prefix), spool.part_path("reconstructed")
+    buckets = {b"key": state_entries(present, log, revision), b"meta": ()}
+    try:
+        write_snapshot(path, buckets, present.facts.page_size_bytes, UNCONFIRMED_TRANSACTION)
+    except OSError as error:
+        raise cannot_write_error(path, error) from error
+    source = "the members' history and WAL" if log else "the members' history"
+    return ReadableSnapshot(
+        path,
+        f"{source} at revision {revision}: {' and '.join(map(describe_point, points))}",
+        point_options=("--at", str(revision)),
+    )
+
+
+@asynccontextmanager
+async def connect_without_backup(
+    points: Sequence[Point], wal_directories: Sequence[Path], cluster_context: AbstractAsyncContextManager[Cluster]
+) -> AsyncIterator[tuple[Cluster, ReadableSnapshot]]:
+    """Connect to the cluster, and yield it with the reconstructed objects."""
+    async with cluster_context as cluster:
+        with private_spool() as spool:
+            yield cluster, await reconstruct_objects(cluster, points, wal_directories, spool)

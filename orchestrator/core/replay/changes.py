@@ -1,0 +1,101 @@
+"""Turn the writes of a WAL into the changes that `changes` lists."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from orchestrator.core.replay.inference import LoggedWrite
+from orchestrator.core.replay.timeline import find_resource
+from orchestrator.kubernetes.api_groups import NOT_SERVED
+from orchestrator.kubernetes.deletion import is_being_deleted
+from orchestrator.kubernetes.registry import ObjectKey, read_key
+
+NAMESPACES = "namespaces"
+_ROUTINE = frozenset(("leases", "events", *NOT_SERVED))
+_ROUTINE_KEY = re.compile(rb"/[^/]+/(?:leases|events|masterleases|peerserverleases)/")
+
+
+class ChangeVerb(StrEnum):
+    """What happened to an object. It is ``DELETING`` while finalizers or a grace period delay its deletion."""
+
+    CREATED = "created"
+    UPDATED = "updated"
+    DELETING = "deleting"
+    DELETED = "deleted"
+
+
+@dataclass(slots=True)
+class ObjectChange:
+    """One change. A deletion has the revision and the time at which it began.
+
+    Attributes:
+        is_exact: False if the revision may be off by a few.
+        contents: For the deletion of a namespace, the objects that were deleted with it.
+    """
+
+    key: ObjectKey
+    verb: ChangeVerb
+    revision: int
+    is_exact: bool
+    time_s: float | None
+    contents: set[ObjectKey] = field(default_factory=set)
+
+    @property
+    def is_deletion(self) -> bool:
+        """Whether the object is deleted, or is being deleted."""
+        return self.verb in (ChangeVerb.DELETING, ChangeVerb.DELETED)
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeFilter:
+    """The changes that the operator asks for. Empty fields select everything except leases and events."""
+
+    resource: str = ""
+    name: str = ""
+    namespace: str = ""
+    only_deleted: bool = False
+    since_s: float | None = None
+
+    def may_want(self, key: bytes) -> bool:
+        """Return False for most keys of leases and events, unless those are asked for. This saves memory."""
+        return not _ROUTINE_KEY.match(key) or bool(self.resource and find_resource(self.resource, {"leases", "events"}))
+
+
+def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFilter) -> list[ObjectChange]:
+    """Return the wanted changes, oldest first. Raises UsageError if the resource's name is ambiguous.
+
+    What is deleted with a namespace is counted in that namespace's change, unless its resource is asked for.
+    """
+    changes = list(_all_changes(writes, prefix))
+    resource = find_resource(wanted.resource, {change.key.resource for change, _ in changes}) if wanted.resource else ""
+    selected = []
+    for change, is_counted in changes:
+        key = change.key
+        is_selected = key.resource == resource if wanted.resource else key.resource not in _ROUTINE and not is_counted
+        namespace = key.name if key.resource == NAMESPACES else key.namespace
+        is_selected &= wanted.name in ("", key.name) and wanted.namespace in ("", namespace)
+        is_recent = wanted.since_s is None or change.time_s is None or change.time_s >= wanted.since_s
+        if is_selected and is_recent and (change.is_deletion or not wanted.only_deleted):
+            selected.append(change)
+    return selected
+
+
+def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple[ObjectChange, bool]]:
+    """Yield each change, and whether it is part of a namespace's deletion. A deletion is completed in place later."""
+    deleting: dict[ObjectKey, ObjectChange] = {}
+    for write in writes:
+        key = read_key(prefix, write.key)
+        namespace_deletion = deleting.get(ObjectKey(NAMESPACES, "", key.namespace))
+        if key not in deleting:
+            verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED
+            change = ObjectChange(key, verb, write.revision, write.is_exact, write.time_s)
+            if write.value is None or is_being_deleted(write.value):
+                change.verb, deleting[key] = ChangeVerb.DELETING, change
+            yield change, namespace_deletion is not None
+        if write.value is None:
+            deleting.pop(key).verb = ChangeVerb.DELETED
+            if namespace_deletion and key.resource not in _ROUTINE:
+                namespace_deletion.contents.add(key)

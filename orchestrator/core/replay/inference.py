@@ -1,0 +1,280 @@
+"""Work out which writes of a WAL succeeded, and their revisions, without a snapshot to apply them to.
+
+The WAL has requests, not results. But Kubernetes makes every write conditional on the key's revision as it last read
+it. So the next request for a key reveals the revision of the previous write. Leases are renewed every two seconds,
+which pins the revisions in between. A write that precedes any other of its key is assumed to have succeeded, unless
+those numbers contradict it.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import IntEnum
+from itertools import pairwise
+
+from orchestrator.core.replay.reading import require_no_gap
+from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
+from orchestrator.etcd.history import ScratchFile
+from orchestrator.etcd.requests import (
+    AlarmChange,
+    CompareOperator,
+    CompareTarget,
+    DeleteRange,
+    LeaseGrant,
+    LeaseRevoke,
+    Put,
+    Txn,
+    UnsupportedError,
+    decode_request,
+)
+from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner
+
+
+class _Outcome(IntEnum):
+    FAILED, ASSUMED, SUCCEEDED = range(3)
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedWrite:
+    """One write of one key.
+
+    Attributes:
+        revision: Its revision; 0 if the WAL reveals none at all.
+        is_exact: False if the revision may be off by a few, because a nearby write may have failed.
+        value: The new value; None for a deletion.
+        is_creation: Whether the key did not exist before.
+    """
+
+    key: bytes
+    revision: int
+    is_exact: bool
+    value: bytes | None
+    is_creation: bool
+    time_s: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class _LastWrite:
+    """The last write of a key, as the conditions of later requests must see it.
+
+    Attributes:
+        step: The write's number among the requests that may have made a revision.
+        expected: The revision or version that its condition expected.
+        floor: The highest revision that any condition had named until then. The write's own is higher.
+    """
+
+    step: int
+    exists: bool
+    expected: int
+    floor: int
+    lease: int
+
+
+@dataclass(slots=True)
+class WriteInference:
+    """Infers the writes of a WAL. Call ``feed`` for each committed entry, and then ``finish``.
+
+    Attributes:
+        is_wanted: Selects the keys whose writes are reported. Their values are kept in ``scratch``.
+        index: The index of the last entry; initially, that before the first one to read.
+        voter_count: The number of the cluster's members, if it is known.
+        allows_gaps: Whether to continue after a gap, instead of raising ``ForeignWalError``.
+    """
+
+    scratch: ScratchFile
+    is_wanted: Callable[[bytes], bool]
+    index: int
+    voter_count: int
+    allows_gaps: bool = False
+    _cluster_id: str = ""
+    _outcomes: bytearray = field(default_factory=bytearray)
+    _revisions: array[int] = field(default_factory=lambda: array("q"))  # by step; 0 until it is known
+    _last: dict[bytes, _LastWrite] = field(default_factory=dict)
+    _lease_keys: dict[int, set[bytes]] = field(default_factory=dict)
+    _granted: set[int] = field(default_factory=set)
+    _alarms: set[tuple[int, int]] = field(default_factory=set)
+    _wanted: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)  # step, key, is new, value's offsets
+    _clock: RevisionClock = field(default_factory=RevisionClock)  # by step instead of revision
+    _floor: int = 0
+    _scratch_bytes: int = 0
+
+    def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
+        """Return whether a WAL is from the same cluster as the entries so far."""
+        return self._cluster_id in ("", owner.cluster_id)
+
+    def start_wal(self) -> None:
+        """Do nothing: ``feed`` skips the entries that it has seen."""
+
+    def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
+        """Consider the next entry. A request that cannot be decoded may have made a revision."""
+        if entry.raft_index <= self.index:
+            return
+        if not self.allows_gaps:
+            require_no_gap(self.index, entry)
+        elif entry.raft_index > self.index + 1:  # what is known about the keys may be outdated
+            self._last, self._lease_keys, self._granted = {}, {}, set()
+        self.index, self._cluster_id = entry.raft_index, owner.cluster_id
+        try:
+            request = decode_request(entry.data) if entry.kind == NORMAL else None
+        except UnsupportedError:
+            self._new_step(_Outcome.ASSUMED)
+            return
+        match request:
+            case Txn():
+                self._transact(request)
+            case Put() | DeleteRange():
+                self._transact(Txn([], [request], []))
+            case LeaseGrant(lease):
+                self._granted.add(lease)
+            case LeaseRevoke(lease):
+                keys = sorted(self._lease_keys.pop(lease, ()))
+                if keys or lease not in self._granted:
+                    step = self._new_step(_Outcome.SUCCEEDED if keys else _Outcome.ASSUMED)
+                    for key in keys:
+                        self._record(step, DeleteRange(key), 0, is_creation=False)
+                self._granted.discard(lease)
+            case AlarmChange(is_raised, member, alarm):
+                (self._alarms.add if is_raised else self._alarms.discard)((member, alarm))
+
+    def _transact(self, txn: Txn) -> None:
+        writes = [operation for operation in txn.success if isinstance(operation, Put | DeleteRange)]
+        if not writes or (self._alarms and any(isinstance(write, Put) for write in writes)):
+            return
+        expected, is_creation = 0, False
+        match txn.conditions:
+            case [
+                (key, b"", CompareTarget.MOD | CompareTarget.CREATE as target, CompareOperator.EQUAL, int(expected))
+            ] if target is CompareTarget.MOD or not expected:
+                outcome, is_creation = self._judge_revision(key, expected), not expected
+            case [
+                (key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))
+            ]:  # the API servers' compactor
+                last = self._last.get(key)
+                outcome = (
+                    _Outcome.ASSUMED
+                    if not last
+                    else _Outcome.SUCCEEDED
+                    if expected > last.expected
+                    else _Outcome.FAILED
+                )
+            case [] if any(isinstance(write, Put) for write in writes):
+                outcome = _Outcome.SUCCEEDED
+            case _:
+                outcome = _Outcome.ASSUMED
+        writes = [change for write in writes for change in self._single_key_writes(write)]
+        if outcome is not _Outcome.FAILED and writes:
+            step = self._new_step(outcome)
+            for write in writes:
+                self._record(step, write, expected, is_creation=is_creation)
+
+    def _judge_revision(self, key: bytes, expected: int) -> _Outcome:
+        """Decide whether a key had the expected revision (0: absent), and learn the revision of its last write."""
+        last, self._floor = self._last.get(key), max(self._floor, expected)
+        if not last:
+            return _Outcome.ASSUMED
+        is_certain = self._outcomes[last.step] == _Outcome.SUCCEEDED
+        if not expected:
+            return _Outcome.FAILED if last.exists else _Outcome.SUCCEEDED
+        if last.exists and expected > last.floor:
+            if is_certain:
+                self._revisions[last.step] = expected
+            return _Outcome.SUCCEEDED
+        if is_certain or expected == last.expected:
+            return _Outcome.FAILED
+        self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write
+        return _Outcome.ASSUMED
+
+    def _single_key_writes(self, write: Put | DeleteRange) -> list[Put | DeleteRange]:
+        """Resolve a deletion into the keys that are known to exist, or that it names and that may exist."""
+        if isinstance(write, Put):
+            return [write]
+        if not write.range_end:
+            last = self._last.get(write.key)
+            return [write] if not last or last.exists or self._outcomes[last.step] == _Outcome.FAILED else []
+        has_no_end = write.range_end == b"\0"
+        keys = (
+            key
+            for key, last in self._last.items()
+            if last.exists and write.key <= key and (has_no_end or key < write.range_end)
+        )
+        return [DeleteRange(key) for key in sorted(keys)] or [DeleteRange(write.key)]
+
+    def _new_step(self, outcome: _Outcome) -> int:
+        self._outcomes.append(outcome)
+        self._revisions.append(0)
+        return len(self._outcomes) - 1
+
+    def _record(self, step: int, write: Put | DeleteRange, expected: int, *, is_creation: bool) -> None:
+        key, last = write.key, self._last.get(write.key)
+        value, lease = (write.value, write.lease) if isinstance(write, Put) else (None, 0)
+        if last and last.lease in self._lease_keys:
+            self._lease_keys[last.lease].discard(key)
+        if lease:
+            self._lease_keys.setdefault(lease, set()).add(key)
+        self._last[key] = _LastWrite(step, value is not None, expected, self._floor, lease)
+        if value and CLOCK_KEYS in key:
+            self._clock.add(key, value, step)
+        if self.is_wanted(key):
+            start = self._scratch_bytes
+            if value is not None:
+                self.scratch.write(value)
+                self._scratch_bytes += len(value)
+            is_creation = value is not None and (is_creation or bool(last and not last.exists))
+            self._wanted.append((step, key, is_creation, start, -1 if value is None else self._scratch_bytes))
+
+    def finish(self) -> InferredLog:
+        """Assign the revisions, and return the writes."""
+        is_exact = _number_steps(self._outcomes, self._revisions)
+        values = self.scratch.view()
+
+        def writes() -> Iterator[LoggedWrite]:
+            for step, key, is_creation, start, end in self._wanted:
+                if self._outcomes[step] != _Outcome.FAILED:
+                    value = None if end < 0 else values[start:end].tobytes()
+                    time_s = self._clock.time_at(step) or self._clock.first_time_s
+                    yield LoggedWrite(key, self._revisions[step], bool(is_exact[step]), value, is_creation, time_s)
+
+        steps = len(self._revisions)
+        first, last = (self._revisions[0], self._revisions[-1]) if steps else (0, 0)
+        return InferredLog(writes, first, last, self._clock.by_revision(self._revisions))
+
+
+@dataclass(frozen=True, slots=True)
+class InferredLog:
+    """The wanted writes of a WAL, and the revisions and times that it covers. ``writes`` yields them oldest first."""
+
+    writes: Callable[[], Iterator[LoggedWrite]]
+    first_revision: int
+    last_revision: int
+    clock: RevisionClock
+
+
+def _number_steps(outcomes: bytearray, revisions: array[int]) -> bytearray:
+    """Fill in the unknown revisions by counting from the known ones, and return which of them are exact.
+
+    If the count between two known revisions leaves no room for the assumed writes, those are marked as failed.
+    """
+    known = [step for step, revision in enumerate(revisions) if revision]
+    is_exact = bytearray(len(outcomes))
+    if not known:
+        return is_exact
+    for start, end in pairwise(known):
+        between = outcomes[start + 1 : end]
+        room = revisions[end] - revisions[start] - 1 - between.count(_Outcome.SUCCEEDED)
+        if room == 0:
+            outcomes[start + 1 : end] = between.replace(bytes((_Outcome.ASSUMED,)), bytes((_Outcome.FAILED,)))
+        fits = room in (0, between.count(_Outcome.ASSUMED))
+        for step in range(start + 1, end):
+            revisions[step] = min(revisions[step - 1] + (outcomes[step] != _Outcome.FAILED), revisions[end])
+            is_exact[step] = fits
+        is_exact[start] = True
+    is_exact[known[-1]] = True
+    for step in range(known[-1] + 1, len(outcomes)):
+        revisions[step] = revisions[step - 1] + (outcomes[step] != _Outcome.FAILED)
+        is_exact[step] = is_exact[step - 1] and (step - 1 == known[-1] or outcomes[step - 1] != _Outcome.ASSUMED)
+    for step in reversed(range(known[0])):
+        revisions[step] = max(1, revisions[step + 1] - (outcomes[step + 1] != _Outcome.FAILED))
+        is_exact[step] = is_exact[step + 1] and outcomes[step + 1] != _Outcome.ASSUMED
+    return is_exact

@@ -1,0 +1,109 @@
+"""Parse the value of `--at`, which names the moment to recover."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, time, timedelta
+
+from orchestrator.errors import UsageError
+
+_AGO = re.compile(r"([0-9]{1,9}) ?(s|m|h|d)(?:ec(?:ond)?s?|in(?:ute)?s?|ours?|ays?)?[ -]ago")
+_UNIT_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+_TIME_OF_DAY = re.compile(r"([0-9]{1,2}):([0-9]{2})(?::([0-9]{2}))?")
+_DATE_AND_TIME = re.compile(r"[0-9]{4}-?[0-9]{2}-?[0-9]{2}[t ][0-9].*")
+
+
+@dataclass(frozen=True, slots=True)
+class AtEnd:
+    """The last committed write in the WAL."""
+
+
+@dataclass(frozen=True, slots=True)
+class AtRevision:
+    """One of etcd's revisions."""
+
+    revision: int
+
+
+@dataclass(frozen=True, slots=True)
+class AtTime:
+    """A time with a time zone."""
+
+    moment: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class BeforeDeletion:
+    """The moment before an object's latest deletion began. ``namespace`` is empty if the operator named none."""
+
+    resource: str
+    name: str
+    namespace: str = ""
+
+    def __str__(self) -> str:
+        return "before:" + "/".join(part for part in (self.resource, self.namespace, self.name) if part)
+
+
+Point = AtEnd | AtRevision | AtTime | BeforeDeletion
+
+
+def parse_point(text: str, now: datetime, namespace: str = "") -> Point:
+    """Parse a point. ``now`` is the local time, without a zone; ``namespace`` is the command's only `-n`, if any.
+
+    A time without a zone is local, and a time without a date is its most recent occurrence. Raises UsageError.
+    """
+    word = text.strip().lower()
+    if word == "end":
+        return AtEnd()
+    if re.fullmatch(r"[0-9]{1,18}", word):
+        return AtRevision(int(word))
+    if match := re.fullmatch(r"before:([^/]+)/(?:([^/]+)/)?([^/]+)", text.strip()):
+        return BeforeDeletion(match[1], match[3], match[2] or namespace)
+    try:
+        if moment := _parse_time(word, now):
+            return AtTime(moment.astimezone())
+    except (ValueError, OverflowError) as error:
+        raise UsageError(f"invalid time {text!r}: {error}") from error
+    raise UsageError(
+        f"invalid point {text!r} (expected for example 48213, 14:02, '10m ago', 2030-01-31T14:02:00Z, end or "
+        "before:namespace/shop)"
+    )
+
+
+def _parse_time(word: str, now: datetime) -> datetime | None:
+    if match := _AGO.fullmatch(word):
+        return now.astimezone() - timedelta(seconds=int(match[1]) * _UNIT_S[match[2]])
+    if match := _TIME_OF_DAY.fullmatch(word):
+        today = datetime.combine(now.date(), time(int(match[1]), int(match[2]), int(match[3] or 0)))
+        return today if today <= now else today - timedelta(days=1)
+    return datetime.fromisoformat(word.upper()) if _DATE_AND_TIME.fullmatch(word) else None
+
+
+def describe_point(point: Point) -> str:
+    """Say how a point was understood."""
+    match point:
+        case AtEnd():
+            return "the end of the WAL"
+        case AtRevision(revision):
+            return f"revision {revision}"
+        case AtTime(moment):
+            utc = f"{moment.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+            return f"{moment:%Y-%m-%d %H:%M:%S %Z} ({utc})" if moment.utcoffset() else utc
+        case BeforeDeletion():
+            return f"just before the deletion of {str(point).removeprefix('before:')}"
+
+
+def deletion_points(objects: Sequence[str], namespaces: Sequence[str]) -> list[Point]:
+    """Return the points that `recover` uses without `--at`: before the deletion of what it names.
+
+    That is each `KIND/NAME` or, if there is none, each namespace. Raises UsageError if there is neither.
+    """
+    namespace = namespaces[0] if len(namespaces) == 1 else ""
+    named = [
+        BeforeDeletion(kind, name, namespace) for kind, _, name in (text.partition("/") for text in objects) if name
+    ]
+    if points := named or [BeforeDeletion("namespace", name) for name in namespaces]:
+        return [*points]
+    raise UsageError("name a backup with --snapshot, a moment with --at, a deleted KIND/NAME, or a deleted namespace")

@@ -1,0 +1,194 @@
+"""Read one unbroken sequence of committed entries from several copies of the WAL.
+
+The caller fetches each segment that ``next_segment`` names, and passes it to ``feed`` or reports it to ``fail``. A copy
+is read until it ends or is damaged; then another copy continues, if it has more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Protocol
+
+from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, in_order_of_preference, would_win_election
+from orchestrator.core.text import pluralize
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_reader import RaftEntry, WalOwner, WalReader, read_owner
+from orchestrator.etcd.wire import WireError
+
+
+class ForeignWalError(ValueError):
+    """This copy of the WAL does not continue the sequence: it is from another cluster or history, or it has a gap."""
+
+
+class InexactError(ValueError):
+    """No copy can continue the sequence, because the next entry's effect is uncertain or contradicts the state."""
+
+
+class EntryConsumer(Protocol):
+    """Receives the sequence of entries."""
+
+    @property
+    def index(self) -> int:
+        """The index of the last entry that it has."""
+
+    @property
+    def voter_count(self) -> int:
+        """The number of members that have a vote."""
+
+    def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
+        """Return whether a WAL of this member, which begins with these entries, belongs to the cluster."""
+
+    def start_wal(self) -> None:
+        """Prepare for the entries of another copy, which may overlap with those that it has."""
+
+    def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
+        """Take the next entry of the current copy. Raises ``ForeignWalError`` or ``InexactError``."""
+
+
+def require_no_gap(last_index: int, entry: RaftEntry) -> None:
+    """Raise ``ForeignWalError`` if entries are missing between the last one and this one."""
+    if entry.raft_index > last_index + 1:
+        raise ForeignWalError(f"it has a gap: the entries {last_index + 1} to {entry.raft_index - 1} are missing")
+
+
+class WalSequence:
+    """Chooses the segments to read, and passes their entries to a consumer.
+
+    Attributes:
+        used: The copies that have supplied or confirmed an entry, in order.
+        problems: Why each copy could not be used, or not to its end.
+    """
+
+    def __init__(self, sources: Sequence[WalSource], consumer: EntryConsumer) -> None:
+        self._sources, self._consumer = in_order_of_preference(sources), consumer
+        self.used: list[WalSource] = []
+        self.problems: dict[WalSource, str] = {}
+        self._last_read: dict[WalSource, Segment] = {}
+        self._source: WalSource | None = None
+        self._segments: list[Segment] = []
+        self._reader = WalReader()
+        self._finished: WalSource | None = None  # the copy that has most recently been read to its end
+        self._end, self._uncommitted, self._inexact = (0, 0), 0, ""
+
+    def next_segment(self) -> tuple[WalSource, Segment] | None:
+        """Return the segment to fetch next, or None if the sequence has ended."""
+        if not self._segments and not self._inexact:
+            candidates = sorted(self._sources, key=lambda source: not self._may_belong(source))
+            self._source = next((source for source in candidates if self._can_continue(source)), None)
+            self._segments = list(self._source.segments_from(self._consumer.index)) if self._source else []
+            self._reader = WalReader()
+            self._consumer.start_wal()
+        return (self._source, self._segments[0]) if self._source and self._segments else None
+
+    def feed(self, content: memoryview) -> None:
+        """Pass the entries of the segment that ``next_segment`` has named to the consumer."""
+        source, is_last = self._source, len(self._segments) == 1
+        assert source is not None
+        try:
+            owner = self._require_owner(content)
+            for entry in self._reader.read(content, is_last=is_last and source.kind is not SourceKind.ARCHIVE):
+                self._pass_on(source, entry, owner)
+            if is_last:
+                self._finish(source, owner)
+        except InexactError as error:
+            self._inexact, self._segments = str(error), []
+        except ForeignWalError as error:
+            self.fail(str(error))
+        except (WalError, WireError) as error:
+            self.fail(f"{self._segments[0].file}: {error}")
+        else:
+            self._last_read[source] = self._segments.pop(0)
+
+    def fail(self, reason: str) -> None:
+        """Give up the current copy at the segment that ``next_segment`` has named."""
+        assert self._source is not None
+        self.problems[self._source], self._last_read[self._source] = reason, self._segments[0]
+        self._segments = []
+
+    @property
+    def obstacle(self) -> str:
+        """Why the sequence has ended before the WAL does; empty if it has reached the end."""
+        if self._inexact:
+            return self._inexact
+        if not self._sources:
+            return "no WAL was found"
+        ahead = [source for source in self._sources if self._is_ahead(source)] if self._finished else self._sources
+        return "; ".join(f"{source}: {self._describe_problem(source)}" for source in ahead)
+
+    @property
+    def end_note(self) -> str:
+        """Why there may be writes after the end of the sequence; empty if there are none."""
+        if self._finished and self._finished.kind is SourceKind.ARCHIVE:
+            return "the archive ends here, and no member's own WAL continues it"
+        if self._uncommitted:
+            entries = pluralize(self._uncommitted, "last write")
+            return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
+        return self.obstacle
+
+    def _may_belong(self, source: WalSource) -> bool:
+        return source.owner is None or self._consumer.accepts(source.owner)
+
+    def _can_continue(self, source: WalSource) -> bool:
+        segments, last_read = source.segments_from(self._consumer.index), self._last_read.get(source)
+        if (
+            not segments
+            or (last_read and segments[0] <= last_read)
+            or (source.end and source.end[1] < self._consumer.index)
+        ):
+            return False
+        if self.used and not self._may_belong(source):
+            return False
+        return not self._finished or self._finished.kind is SourceKind.ARCHIVE or self._is_ahead(source)
+
+    def _is_ahead(self, source: WalSource) -> bool:
+        """Return whether a copy of the same history is known to end later than the one that was read to its end."""
+        assert self._finished is not None
+        is_related = (
+            self._may_belong(source) if self._finished.kind is SourceKind.ARCHIVE else source.is_peer_of(self._finished)
+        )
+        return is_related and source.end is not None and source.end > self._end
+
+    def _require_owner(self, content: memoryview) -> WalOwner:
+        owner = read_owner(content[:256].tobytes())
+        if owner is None:
+            raise WalError("it does not begin like a segment of etcd's WAL")
+        if self._reader.owner != owner and not self._consumer.accepts(owner, WalReader().read(content, is_last=True)):
+            raise ForeignWalError(
+                "it is from another cluster, or from before or after a restore: its member "
+                f"{owner.member_id} is unknown"
+            )
+        return owner
+
+    def _pass_on(self, source: WalSource, entry: RaftEntry, owner: WalOwner) -> None:
+        self._consumer.feed(entry, owner)
+        if entry.raft_index == self._consumer.index:
+            self._end = entry.term, entry.raft_index
+            if not self.used or self.used[-1] is not source:
+                self.used.append(source)
+                self._finished, self._uncommitted = None, 0
+
+    def _finish(self, source: WalSource, owner: WalOwner) -> None:
+        """Decide about the entries at the end of a copy that it does not mark as committed."""
+        counts_all = would_win_election(source, self._sources, self._consumer.voter_count)
+        for entry in self._reader.pending:
+            if counts_all or entry.raft_index <= self._consumer.index:
+                self._pass_on(source, entry, owner)
+        if not self.used or self.used[-1] is not source:
+            raise ForeignWalError(_ENDS_TOO_EARLY)
+        left_out = [entry for entry in self._reader.pending if entry.raft_index > self._consumer.index]
+        if left_out:
+            self._end = left_out[-1].term, left_out[-1].raft_index
+        self._finished, self._uncommitted = source, sum(bool(entry.data) for entry in left_out)
+
+    def _describe_problem(self, source: WalSource) -> str:
+        if source in self.problems:
+            return self.problems[source]
+        if not self._may_belong(source):
+            return "it is from another cluster, or from before or after a restore"
+        index = self._consumer.index
+        if not source.segments_from(index):
+            return f"it has a gap: it begins with entry {source.segments[0].first_index}, but entry {index + 1} is next"
+        return _ENDS_TOO_EARLY
+
+
+_ENDS_TOO_EARLY = "it ends before the next entry: it is outdated, or from before or after a restore"

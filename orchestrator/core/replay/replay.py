@@ -1,0 +1,297 @@
+"""Apply the entries of a WAL to a snapshot, and check that they belong to it.
+
+A replay always runs to the end of the WAL, or to the first entry that it cannot apply exactly. The state at any
+revision on the way is then read from its history, so later entries also verify earlier ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from itertools import chain
+
+from orchestrator.core.replay.reading import ForeignWalError, InexactError, require_no_gap
+from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
+from orchestrator.etcd import keyspace, wire
+from orchestrator.etcd.history import NO_POSITION, KeyVersion, ScratchFile, decode_version, split_entry
+from orchestrator.etcd.ids import hex_id
+from orchestrator.etcd.requests import (
+    AlarmChange,
+    Compaction,
+    CompareTarget,
+    DeleteRange,
+    LeaseGrant,
+    LeaseRevoke,
+    Operation,
+    Put,
+    Request,
+    Txn,
+    UnsupportedError,
+    decode_request,
+    decode_user,
+)
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.etcd.state_machine import StateMachine
+from orchestrator.etcd.wal_reader import CONF_CHANGE, NORMAL, RaftEntry, WalOwner
+from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOBUF_PREFIX
+
+_KUBERNETES_VALUES = (PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b'{"apiVersion"', b'{"kind"')
+_ADD_VOTER, _REMOVE_MEMBER, _ADD_LEARNER = 0, 1, 3  # raftpb.ConfChangeType
+_MAX_FAILED_PUTS = 20
+"""More conditional puts than this in a row do not all fail. See ``Replay._check_overlap``."""
+_MAX_STALE_REVISIONS = 100
+"""How many older revisions of a key are searched for the one that a failed update expected."""
+
+
+@dataclass(slots=True)
+class _Overlap:
+    """What the entries of one WAL say about the state that they precede."""
+
+    has_last_put: bool = False
+    puts: int = 0
+    is_checked: bool = False
+
+
+@dataclass(slots=True)
+class Replay:
+    """A snapshot, and the entries that have been applied to it so far.
+
+    Attributes:
+        on_request: Receives each applied entry that contains a request.
+        last_entry: The last entry that was applied; None before the first.
+        cluster_id: The cluster whose WAL was applied; empty before the first entry.
+        voters: The ids of the members that have a vote.
+        side_effects: The accepted requests other than writes of keys, each with its Raft index.
+        updates_checked: The number of Kubernetes updates whose expected revision the replay has made, too.
+        terms: The first index of each term, with that term.
+    """
+
+    base: ParsedSnapshot
+    scratch: ScratchFile
+    on_request: Callable[[RaftEntry], object] | None = None
+    machine: StateMachine = field(init=False)
+    clock: RevisionClock = field(default_factory=RevisionClock)
+    last_entry: RaftEntry | None = None
+    cluster_id: str = ""
+    voters: set[str] = field(init=False)
+    side_effects: list[tuple[int, Request]] = field(default_factory=list)
+    updates_checked: int = 0
+    terms: list[tuple[int, int]] = field(default_factory=list)
+    _members: set[str] = field(init=False)
+    _last_in_base: KeyVersion | None = field(init=False)
+    _root_users: set[bytes] = field(init=False)
+    _auth_revision: int = field(init=False)
+    _overlap: _Overlap = field(default_factory=_Overlap)
+
+    def __post_init__(self) -> None:
+        self.machine = StateMachine(self.base, self.scratch)
+        database, keys, history = self.base.database, self.base.keys, self.machine.history
+        self.voters = {member.id for member in self.base.facts.members}
+        self._members = self.voters | {
+            bytes(key).decode("ascii", "replace") for key, _ in database.entries(b"members_removed")
+        }
+        self._last_in_base = history.version_at(keys.entries - 1) if keys.entries else None
+        # An authpb.User has its roles in field 3.
+        self._root_users = {
+            bytes(name)
+            for name, user in database.entries(b"authUsers")
+            if (3, memoryview(b"root")) in wire.fields(user)
+        }
+        auth = {bytes(key): bytes(value) for key, value in database.entries(b"auth")}
+        self._auth_revision = int.from_bytes(auth.get(b"authRevision", b""), "big")
+        for entry in history.entries_at(keys.live_ordinals()):
+            if CLOCK_KEYS in keyspace.user_key(split_entry(entry)[1]):
+                lease = decode_version(entry)
+                self.clock.add(lease.key, lease.value, lease.mod_revision)
+
+    @property
+    def base_index(self) -> int:
+        """The index of the last entry that the snapshot contains."""
+        return self.base.facts.consistent_index or 0
+
+    @property
+    def index(self) -> int:
+        """The index of the last entry that the state contains."""
+        return self.last_entry.raft_index if self.last_entry else self.base_index
+
+    def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
+        """Return whether a WAL's owner is or was a member of this cluster.
+
+        That is also so if the WAL's own ``first_entries`` add the member after the snapshot.
+        """
+        added = (
+            _changed_member(entry)[1]
+            for entry in first_entries
+            if entry.kind == CONF_CHANGE and entry.raft_index > self.base_index
+        )
+        return self.cluster_id in ("", owner.cluster_id) and (
+            owner.member_id in self._members or owner.member_id in added
+        )
+
+    @property
+    def voter_count(self) -> int:
+        """The number of members that have a vote."""
+        return len(self.voters)
+
+    def start_wal(self) -> None:
+        """Prepare for the entries of another WAL, which may overlap with those that were applied."""
+        self._overlap = _Overlap()
+
+    def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
+        """Apply the next entry of a WAL, or compare it with the state if that contains it already.
+
+        Raises ``ForeignWalError`` or ``InexactError``; the state then is that of the previous entry.
+        """
+        if entry.raft_index <= self.index:
+            self._observe_overlap(entry)
+            if entry.raft_index < self.index:
+                return
+        require_no_gap(self.index, entry)
+        is_applied = entry.raft_index == self.index and (self.last_entry is not None or self._is_in_base(entry))
+        if not self._overlap.is_checked:
+            self._check_overlap(entry)
+            self.cluster_id = owner.cluster_id
+        try:
+            if not is_applied:
+                self._apply(entry)
+        except (UnsupportedError, wire.WireError) as error:
+            raise InexactError(f"entry {entry.raft_index} cannot be replayed exactly: it is {error}") from error
+        if not self.terms or self.terms[-1][1] != entry.term:
+            self.terms.append((entry.raft_index, entry.term))
+        self.last_entry = entry
+
+    def _change_membership(self, entry: RaftEntry) -> None:
+        kind, member = _changed_member(entry)
+        self._members.add(member)
+        if kind == _ADD_VOTER:
+            self.voters.add(member)
+        elif kind in (_REMOVE_MEMBER, _ADD_LEARNER):
+            self.voters.discard(member)
+
+    def _observe_overlap(self, entry: RaftEntry) -> None:
+        last, overlap = self._last_in_base, self._overlap
+        if self.last_entry or overlap.has_last_put or not last or not last.version or entry.kind != NORMAL:
+            return
+        overlap.has_last_put = last.key in entry.data and last.value in entry.data
+        if overlap.puts <= _MAX_FAILED_PUTS and entry.raft_index < self.index:
+            request = _decode_or_none(entry)
+            if isinstance(request, Txn):
+                overlap.puts += any(isinstance(operation, Put) for operation in request.success)
+            elif isinstance(request, Put):
+                overlap.puts += (
+                    1 if request.lease or request.ignore_value or request.ignore_lease else _MAX_FAILED_PUTS + 1
+                )
+
+    def _check_overlap(self, entry: RaftEntry) -> None:
+        """Check that a WAL is from the same history as the state. Raises ``ForeignWalError``.
+
+        A restore with the old cluster token repeats the old ids and counts its entries from 1 again. So the WAL must
+        also agree with the state at the last entry that both have, and must contain the snapshot's newest write.
+        """
+        facts, overlap, last = self.base.facts, self._overlap, self._last_in_base
+        term = self.last_entry.term if self.last_entry else facts.term
+        if entry.raft_index == self.index:
+            is_different = entry != self.last_entry if self.last_entry else bool(term) and entry.term != term
+        else:
+            is_different = entry.term < (term or 0)
+        expects_last_put = last and last.version and last.mod_revision == facts.revision and not facts.alarms
+        lacks_last_put = expects_last_put and overlap.puts > _MAX_FAILED_PUTS and not overlap.has_last_put
+        if is_different or lacks_last_put:
+            raise ForeignWalError("it is from before or after a restore: its entries do not lead to the snapshot")
+        overlap.is_checked = True
+
+    def _is_in_base(self, entry: RaftEntry) -> bool:
+        """Return whether the snapshot's newest revision may come from the entry at the snapshot's own index.
+
+        etcd 3.5.0 to 3.5.2 can save an index just before they apply its entry. If the entry explains no revision,
+        applying it is right in either case: it is missing, or it had no effect and has none again.
+        """
+        request, last = _decode_or_none(entry), self._last_in_base
+        if not last or not isinstance(request, Txn | Put | DeleteRange):
+            return not isinstance(request, Txn | Put | DeleteRange | LeaseGrant | LeaseRevoke)
+        return any(_may_explain(write, last) for write in _possible_writes(request))
+
+    def _apply(self, entry: RaftEntry) -> None:
+        if entry.kind == CONF_CHANGE:
+            self._change_membership(entry)
+            return
+        if entry.kind != NORMAL:
+            raise UnsupportedError(f"an entry of an unknown type ({entry.kind})")
+        request = decode_request(entry.data)
+        if request is None:
+            return
+        if self.base.facts.auth_enabled and isinstance(request, Txn | Put | DeleteRange | LeaseRevoke):
+            user, auth_revision = decode_user(entry.data)
+            if user not in self._root_users or auth_revision < self._auth_revision:
+                raise UnsupportedError("a request whose permissions etcd checks, of a user without the role root")
+        if isinstance(request, Txn):
+            self._check_expected_revision(request, entry.raft_index)
+        changes = self.machine.apply(request, entry.raft_index)
+        if self.on_request:
+            self.on_request(entry)
+        if changes is not None and isinstance(request, Compaction | LeaseGrant | LeaseRevoke | AlarmChange):
+            self.side_effects.append((entry.raft_index, request))
+        for change in changes or ():
+            self.clock.add(change.key, change.value, change.mod_revision)
+
+    def _check_expected_revision(self, txn: Txn, index: int) -> None:
+        """Check that a Kubernetes update expects a revision that its key has had here, too. Raises ``InexactError``.
+
+        The API server got that number from the real cluster. After one missing or extra write, nearly all are wrong.
+        """
+        match txn.conditions, txn.success:
+            case [(key, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)] if expected and value.startswith(
+                _KUBERNETES_VALUES
+            ):
+                state = self.machine.get(key)
+                if expected == state.mod_revision:
+                    self.updates_checked += 1
+                elif expected > self.machine.revision or (state.version and self._never_had(state.position, expected)):
+                    raise InexactError(
+                        f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which the "
+                        "replay has not made: the snapshot is from another history, or from a member that had diverged"
+                    )
+
+    def _never_had(self, position: int, revision: int) -> bool:
+        """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""
+        history = self.machine.history
+        for _ in range(_MAX_STALE_REVISIONS):
+            if (had := history.version_at(position).mod_revision) <= revision:
+                return had < revision
+            if (position := history.previous(position)) == NO_POSITION:
+                break
+        return False
+
+    def versions(self, is_wanted: Callable[[bytes], bool]) -> Iterator[KeyVersion]:
+        """Yield every known revision of the wanted keys, oldest first."""
+        for entry in self.machine.history.entries_between(0, self.machine.revision):
+            if is_wanted(keyspace.user_key(split_entry(entry)[1])):
+                yield decode_version(entry)
+
+
+def _changed_member(entry: RaftEntry) -> tuple[int, str]:
+    """Return the type of a change of membership, and the member's id. Raises ``WireError``."""
+    change = memoryview(entry.data)
+    return wire.integer(change, 2), hex_id(wire.integer(change, 3) % (1 << 64))
+
+
+def _decode_or_none(entry: RaftEntry) -> Request | None:
+    try:
+        return decode_request(entry.data) if entry.kind == NORMAL else None
+    except UnsupportedError:
+        return None
+
+
+def _possible_writes(operation: Operation) -> Iterable[Put | DeleteRange]:
+    if isinstance(operation, Txn):
+        return chain.from_iterable(map(_possible_writes, (*operation.success, *operation.failure)))
+    return (operation,) if isinstance(operation, Put | DeleteRange) else ()
+
+
+def _may_explain(write: Put | DeleteRange, version: KeyVersion) -> bool:
+    if isinstance(write, Put):
+        return (
+            bool(version.version) and write.key == version.key and (write.ignore_value or write.value == version.value)
+        )
+    is_in_range = write.key <= version.key and (write.range_end == b"\0" or version.key < write.range_end)
+    return not version.version and (write.key == version.key or is_in_range)

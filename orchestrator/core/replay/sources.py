@@ -1,0 +1,156 @@
+"""The places that hold a copy of the WAL, and the choice among them.
+
+Every member has the same committed entries, so one copy is enough. The others fill its gaps, and show how far the
+cluster got.
+"""
+
+from __future__ import annotations
+
+import binascii
+import re
+from base64 import b64decode
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+
+from orchestrator.core.hosts.compression import decompress_output
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.text import format_utc, pluralize, to_int
+from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.wal import segment_position
+from orchestrator.etcd.wal_reader import WalOwner, read_last_position, read_owner
+
+FACTS = {"observe/wal.sh": "wal_directory_* wal_files_* wal_head_* wal_tail_*"}
+"""The facts that this module reads, by the script that prints them."""
+TAIL_BYTES = 2 << 20
+"""The end of a segment that is searched for its last entry. etcd accepts requests of 1.5 MiB."""
+_MAX_DIRECTORIES, _MAX_SEGMENTS = 100, 100_000
+_SEGMENT_FILE = re.compile(r"(.*\.wal)(?:\.gz)?(?:\.age)?")
+_KEPT_BY_RUN = re.compile(r"\.kr-([0-9a-z-]+)(?:/|$)")
+
+
+class SourceKind(IntEnum):
+    """Where a copy of the WAL is, in order of preference."""
+
+    LIVE, KEPT, ARCHIVE = range(3)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Segment:
+    """One file of a WAL. Its name gives its sequence number and, roughly, the index of its first entry."""
+
+    sequence: int
+    first_index: int
+    file: str
+
+
+@dataclass(frozen=True, slots=True)
+class WalSource:
+    """A directory with segments of one member's WAL.
+
+    Attributes:
+        host: The master that has the directory; empty for the laptop.
+        kind: Whether this is a member's own WAL, one that a restore has set aside, or an archive.
+        owner: Who wrote the last segment; None if that is unknown, as for an encrypted one.
+        end: The term and index of the last entry; None if they are unknown.
+        written_s: When the last segment was last written, in seconds since 1970.
+    """
+
+    host: str
+    directory: str
+    kind: SourceKind
+    segments: tuple[Segment, ...]
+    owner: WalOwner | None = None
+    end: tuple[int, int] | None = None
+    written_s: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.directory}" if self.host else self.directory
+
+    @property
+    def kept_by(self) -> str:
+        """The run that has set this WAL aside, or an empty string."""
+        match = _KEPT_BY_RUN.search(self.directory)
+        return match[1] if match else ""
+
+    def segments_from(self, index: int) -> tuple[Segment, ...]:
+        """Return the segments from the one with this entry on. If the entry is just too old, start at the next one."""
+        for wanted in (index, index + 1):
+            if earlier := [number for number, segment in enumerate(self.segments) if segment.first_index <= wanted]:
+                return self.segments[earlier[-1] :]
+        return ()
+
+    def is_peer_of(self, other: WalSource) -> bool:
+        """Return whether both WALs were in use at the same time, in the same cluster."""
+        is_same_cluster = not (self.owner and other.owner) or self.owner.cluster_id == other.owner.cluster_id
+        return is_same_cluster and (self.kind, self.kept_by) == (other.kind, other.kept_by)
+
+
+def list_segments(files: Iterable[str]) -> tuple[Segment, ...]:
+    """Return the WAL segments among these file names, oldest first. They may be compressed and encrypted."""
+    segments = {}
+    for file in sorted(files, reverse=True):  # of several copies of a segment, the plain one comes last and wins
+        if (match := _SEGMENT_FILE.fullmatch(file)) and (position := segment_position(match[1])):
+            segments[position] = Segment(*position, file)
+    return tuple(sorted(segments.values()))
+
+
+def parse_wal_listing(host: str, text: str) -> list[WalSource]:
+    """Parse the output of `observe/wal.sh`. Directories that are described incompletely are left out."""
+    facts, sources = parse_facts(text), []
+    for number in range(_MAX_DIRECTORIES):
+        kind, written_s, directory = [*facts.get(f"wal_directory_{number}", "").strip("\n").split(" ", 2), "", ""][:3]
+        segments = list_segments(facts.get(f"wal_files_{number}", "").split()[:_MAX_SEGMENTS])
+        if kind in SourceKind.__members__ and is_host_path(directory) and segments:
+            owner = read_owner(_decode(facts.get(f"wal_head_{number}", "")))
+            end = read_last_position(_decode(facts.get(f"wal_tail_{number}", "")))
+            sources.append(WalSource(host, directory, SourceKind[kind], segments, owner, end, to_int(written_s)))
+    return sources
+
+
+def _decode(text: str) -> bytes:
+    try:
+        return b"".join(decompress_output(memoryview(b64decode(text)), 2 * TAIL_BYTES))
+    except (binascii.Error, ValueError, ResponseError):
+        return b""
+
+
+def in_order_of_preference(sources: Iterable[WalSource]) -> list[WalSource]:
+    """Sort the sources by kind, then the newest run first, then as Raft would elect them."""
+    ranked = sorted(sources, key=lambda source: (source.kept_by, source.end or (0, 0), source.written_s), reverse=True)
+    return sorted(ranked, key=lambda source: source.kind)
+
+
+def would_win_election(source: WalSource, sources: Sequence[WalSource], voters: int) -> bool:
+    """Return whether this WAL is the most advanced of a quorum of members.
+
+    Such a member would become the leader and commit all its entries. Among them is every acknowledged write ("In
+    Search of an Understandable Consensus Algorithm", 5.4.1), even one that no WAL marks as committed yet.
+    """
+    ends = {peer.owner.member_id: peer.end for peer in sources if peer.is_peer_of(source) and peer.owner and peer.end}
+    return len(ends) > voters // 2 and source.end == max(ends.values())
+
+
+def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_revision: int | None) -> str:
+    """Say how much `--at end` would save, judging by the names and ends of the WALs; empty if nothing."""
+    index, members = snapshot.consistent_index or 0, {member.id for member in snapshot.members}
+    is_archived = any(source.kind is SourceKind.ARCHIVE and source.segments_from(index) for source in sources)
+    for source in in_order_of_preference(sources):
+        if not (source.owner and source.end and source.owner.member_id in members):
+            continue
+        term, last_index = source.end
+        if term < (snapshot.term or 0) or last_index <= index or not (is_archived or source.segments_from(index)):
+            continue
+        if source.kind is SourceKind.LIVE and live_revision:
+            amount = (
+                pluralize(live_revision - snapshot.revision, "revision") if live_revision > snapshot.revision else ""
+            )
+        else:
+            amount = f"up to {pluralize(last_index - index, 'write')}"
+        until = format_utc(source.written_s)
+        return (
+            amount and f"`--at end` would save {amount}, until {until}: the WAL in {source} reaches past the snapshot"
+        )
+    return ""

@@ -1,0 +1,149 @@
+"""The state at one point of a finished replay: its revision, its HashKV, and the buckets of its snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import takewhile
+
+from crc32c import crc32c
+
+from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
+from orchestrator.core.replay.replay import Replay
+from orchestrator.core.replay.timeline import Deletions, outside_window_error
+from orchestrator.errors import RefusedError, suggest_point
+from orchestrator.etcd import keyspace, wire
+from orchestrator.etcd.bbolt_writer import Pair
+from orchestrator.etcd.history import revision_key, split_entry
+from orchestrator.etcd.requests import AlarmChange, Compaction, LeaseGrant, LeaseRevoke
+from orchestrator.kubernetes.registry import read_key
+
+UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
+"""bbolt's transaction number in a replayed file that no real etcd has confirmed.
+
+etcd and etcdutl ignore the number, and change it when they open the file. So the mark never reaches a cluster.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class ReplayPosition:
+    """A point in a replay: the last Raft entry that counts, and the revision that the state has then."""
+
+    raft_index: int
+    revision: int
+
+
+def locate(replay: Replay, point: Point, prefix: bytes, obstacle: str) -> ReplayPosition:
+    """Return the position of a point. ``prefix`` is that of Kubernetes' keys.
+
+    ``obstacle`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point is
+    outside what was replayed, and UsageError if it is ambiguous.
+    """
+    first, last = replay.base.facts.revision, replay.machine.revision
+    if obstacle and not _is_reached(replay, point):
+        raise RefusedError(
+            f"the replay ends early: {obstacle}; the nearest point is revision {last}", suggest_point(last)
+        )
+    match point:
+        case AtEnd():
+            return ReplayPosition(replay.index, last)
+        case AtRevision(revision):
+            pass
+        case AtTime(moment):
+            revision = replay.clock.revision_at(moment.timestamp(), first, last)
+        case BeforeDeletion():
+            revision = _deletion_start(replay, point, prefix) - 1
+    name = f"revision {revision}" if isinstance(point, AtRevision) else "the beginning of the deletion"
+    if revision < first:
+        raise outside_window_error(name, "begins with the snapshot; an older backup reaches further back", first)
+    if revision > last:
+        raise outside_window_error(name, "ends with the WAL", last)
+    return ReplayPosition(
+        replay.machine.history.raft_index(revision) if revision > first else replay.base_index, revision
+    )
+
+
+def _is_reached(replay: Replay, point: Point) -> bool:
+    """Return whether the entries that were not replayed cannot matter. They may hold a later deletion of an object."""
+    if isinstance(point, AtRevision):
+        return point.revision <= replay.machine.revision
+    return isinstance(point, AtTime) and point.moment.timestamp() <= (
+        replay.clock.time_at(replay.machine.revision) or 0
+    )
+
+
+def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
+    deletions, suffix, namespaces = Deletions(), f"/{point.name}".encode(), prefix + b"namespaces/"
+    for version in replay.versions(lambda key: key.endswith(suffix) or key.startswith(namespaces)):
+        deletions.add(read_key(prefix, version.key), version.value if version.version else None, version.mod_revision)
+    if (revision := deletions.find(point)) is None:
+        raise RefusedError(
+            f"no deletion matches {point} from revision {replay.base.facts.revision} to {replay.machine.revision}; "
+            "`changes --deleted` lists the deletions, and an older backup reaches further back"
+        )
+    return revision
+
+
+def compactions(replay: Replay, raft_index: int) -> list[int]:
+    """Return the snapshot's compacted revision, and then that of each compaction up to an entry."""
+    later = (
+        request.revision
+        for index, request in replay.side_effects
+        if index <= raft_index and isinstance(request, Compaction)
+    )
+    return [replay.base.facts.compacted_revision, *later]
+
+
+def hash_kv(replay: Replay, revision: int, compacted: int) -> int | None:
+    """Return the HashKV that a member reports for a revision, if its last compaction was at ``compacted``.
+
+    Return None if no key exists then, because etcd's hash then depends on how far the compaction has got.
+    """
+    live_positions = replay.machine.live_positions(revision)
+    digest = crc32c(keyspace.BUCKET)
+    for entry in _entries(replay, live_positions, compacted, revision):
+        digest = crc32c(entry, digest)
+    return digest if live_positions else None
+
+
+def _entries(replay: Replay, kept_positions: Iterable[int], compacted: int, revision: int) -> Iterator[memoryview]:
+    """Yield the kept entries up to the compaction, and then all entries up to the revision."""
+    history = replay.machine.history
+    end = history.position_after(compacted)
+    yield from history.entries_at(takewhile(lambda position: position < end, kept_positions))
+    yield from history.entries_between(compacted, revision)
+
+
+def snapshot_buckets(replay: Replay, position: ReplayPosition) -> dict[bytes, Iterable[Pair]]:
+    """Return the buckets that a member's database has at a position. Its members are those of the snapshot."""
+    database = replay.base.database
+    buckets = {
+        name: {bytes(key): bytes(value) for key, value in database.entries(name)}
+        for name in (*database.buckets, b"lease", b"alarm")
+        if name != keyspace.BUCKET
+    }
+    for _, request in takewhile(lambda effect: effect[0] <= position.raft_index, replay.side_effects):
+        match request:
+            case LeaseGrant(lease, ttl_s):
+                buckets[b"lease"][_int64(lease)] = wire.encode((1, lease), (2, ttl_s))
+            case LeaseRevoke(lease):
+                buckets[b"lease"].pop(_int64(lease), None)
+            case AlarmChange(True, member, alarm):
+                buckets[b"alarm"][wire.encode((1, member), (2, alarm))] = b""
+            case AlarmChange(False, member, alarm):
+                buckets[b"alarm"].pop(wire.encode((1, member), (2, alarm)), None)
+    meta, compacted = buckets[b"meta"], compactions(replay, position.raft_index)[-1]
+    meta[b"consistent_index"] = _int64(position.raft_index)
+    if b"term" in meta and (terms := [term for index, term in replay.terms if index <= position.raft_index]):
+        meta[b"term"] = _int64(terms[-1])
+    if compacted != keyspace.NEVER_COMPACTED:
+        meta[b"scheduledCompactRev"] = meta[b"finishedCompactRev"] = revision_key(compacted)
+    kept_positions = replay.machine.live_positions(compacted) if compacted > 0 else ()
+    entries = _entries(replay, kept_positions, compacted, position.revision)
+    return {keyspace.BUCKET: map(split_entry, entries)} | {
+        name: sorted(bucket.items()) for name, bucket in buckets.items()
+    }
+
+
+def _int64(number: int) -> bytes:
+    return number.to_bytes(8, "big", signed=True)

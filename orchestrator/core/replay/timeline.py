@@ -1,0 +1,162 @@
+"""Find the revision of a time or of a deletion, from the Kubernetes objects that were written.
+
+The WAL has no clock of its own. But the controller manager and the scheduler renew a Lease every two seconds, and
+each renewal contains its time. The workers' Leases are not used, because their clocks may be wrong.
+"""
+
+from __future__ import annotations
+
+import re
+from array import array
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from copy import copy
+from dataclasses import dataclass, field
+
+from orchestrator.core.objects.resource_names import kubectl_resource, resolve_resource
+from orchestrator.core.replay.point import BeforeDeletion
+from orchestrator.core.text import format_utc
+from orchestrator.errors import RefusedError, UsageError, suggest_point
+from orchestrator.kubernetes.deletion import is_being_deleted
+from orchestrator.kubernetes.fields import ObjectError, encryption_key
+from orchestrator.kubernetes.nodes import read_lease
+from orchestrator.kubernetes.registry import ObjectKey
+
+CLOCK_KEYS = b"/leases/kube-system/"
+"""Every key that tells the time contains this."""
+_CONTROL_PLANE_LEASE = re.compile(rb"kube-controller-manager|kube-scheduler|(kube-)?apiserver-.*")
+_RENEWAL_S = 15
+"""A time this shortly after the last renewal still counts as inside the WAL. An API server renews every 10 s."""
+
+
+class RevisionClock:
+    """Maps revisions to times and back. Call ``add`` with the writes in the order of their revisions."""
+
+    def __init__(self) -> None:
+        self._revisions, self._times_s = array("Q"), array("d")
+        self._has_control_plane = False
+
+    def add(self, key: bytes, value: bytes, revision: int) -> None:
+        """Record a write if it renews a Lease in kube-system. The control plane's own Leases displace all others."""
+        if CLOCK_KEYS not in key or not value:
+            return
+        is_control_plane = bool(_CONTROL_PLANE_LEASE.fullmatch(key.rpartition(b"/")[2]))
+        if self._has_control_plane and not is_control_plane:
+            return
+        with suppress(ObjectError):
+            if renewed := read_lease(value).renewed_at_utc:
+                if is_control_plane and not self._has_control_plane:
+                    self._revisions, self._times_s, self._has_control_plane = array("Q"), array("d"), True
+                if not self._times_s or renewed.timestamp() > self._times_s[-1]:  # the masters' clocks differ a little
+                    self._revisions.append(revision)
+                    self._times_s.append(renewed.timestamp())
+
+    def by_revision(self, revisions: Sequence[int]) -> RevisionClock:
+        """Return a copy for a clock that was filled with ordinals; ``revisions`` has the revision of each ordinal."""
+        clock = copy(self)
+        clock._revisions = array("Q", (max(0, revisions[ordinal]) for ordinal in self._revisions))
+        return clock
+
+    def time_at(self, revision: int) -> float | None:
+        """Return the time of the last renewal up to a revision, in seconds since 1970; None if there is none."""
+        count = bisect_right(self._revisions, revision)
+        return self._times_s[count - 1] if count else None
+
+    @property
+    def first_time_s(self) -> float | None:
+        """The time of the first renewal."""
+        return self._times_s[0] if self._times_s else None
+
+    def revision_at(self, time_s: float, first_revision: int, last_revision: int) -> int:
+        """Return the revision of the last renewal up to a time, so that no later write is included.
+
+        Raises RefusedError if the time is outside the given revisions.
+        """
+        if not self._times_s:
+            raise RefusedError(
+                "the WAL has no readable Lease of kube-system, so the time of its writes is unknown; name a revision "
+                f"from {first_revision} to {last_revision}",
+                suggest_point(last_revision),
+            )
+        earliest_s = self.time_at(first_revision) or self._times_s[0]
+        if time_s < earliest_s:
+            raise outside_window_error(format_utc(time_s), f"begins at {format_utc(earliest_s)}", first_revision)
+        if time_s > self._times_s[-1] + _RENEWAL_S:
+            raise outside_window_error(format_utc(time_s), f"ends at {format_utc(self._times_s[-1])}", last_revision)
+        return max(first_revision, self._revisions[bisect_right(self._times_s, time_s) - 1])
+
+
+def outside_window_error(point: str, limit: str, nearest_revision: int) -> RefusedError:
+    """Return the error for a point before the snapshot or after the WAL."""
+    return RefusedError(
+        f"{point} is outside the recoverable window, which {limit}; the nearest point is revision {nearest_revision}",
+        suggest_point(nearest_revision),
+    )
+
+
+@dataclass(slots=True)
+class Deletions:
+    """Collects when each object's latest deletion began. Call ``add`` with the writes in the order of their revisions.
+
+    Attributes:
+        began: The revision that marked or deleted each object, whichever came first.
+        encrypted: The objects whose marking could not be seen, because they are encrypted at rest.
+    """
+
+    began: dict[ObjectKey, int] = field(default_factory=dict)
+    encrypted: set[ObjectKey] = field(default_factory=set)
+    _marked: set[ObjectKey] = field(default_factory=set)
+
+    def add(self, key: ObjectKey, value: bytes | None, revision: int) -> None:
+        """Record a write. A value of None is a deletion."""
+        if value is not None and encryption_key(value):
+            self.encrypted.add(key)
+        if (value is None or is_being_deleted(value)) and key not in self._marked:
+            self._marked.add(key)
+            namespace = ObjectKey("namespaces", "", key.namespace)
+            # An object that goes with its namespace began to be deleted when the namespace did.
+            self.began[key] = self.began[namespace] if namespace in self._marked else revision
+        if value is None:
+            self._marked.discard(key)
+
+    def find(self, point: BeforeDeletion) -> int | None:
+        """Return the revision at which the named object's latest deletion began; None if it was not deleted.
+
+        Raises UsageError if the name is ambiguous, and RefusedError if the beginning cannot be seen.
+        """
+        named = [key for key in self.began if key.name == point.name]
+        if not (matches := _matching_keys(point, named)):
+            return None
+        if len(matches) > 1:
+            points = (BeforeDeletion(kubectl_resource(key), key.name, key.namespace) for key in sorted(matches))
+            raise UsageError(f"{point} may mean {' or '.join(map(str, points))}: name one of them")
+        (key,) = matches
+        if key.resource == "namespaces" and key in self.encrypted:
+            raise RefusedError(
+                f"the namespace {key.name} is encrypted at rest, so the beginning of its deletion cannot be seen; name "
+                "a time, or the revision before the first deletion in it that `changes` lists"
+            )
+        return self.began[key]
+
+
+def _matching_keys(point: BeforeDeletion, keys: Iterable[ObjectKey]) -> list[ObjectKey]:
+    candidates = [key for key in keys if not (point.namespace and key.namespace) or key.namespace == point.namespace]
+    resource = find_resource(point.resource, {key.resource for key in candidates})
+    return [key for key in candidates if key.resource == resource]
+
+
+def find_resource(word: str, resources: set[str]) -> str:
+    """Return the resource that the operator's word names, or "" if it names none of these.
+
+    Raises UsageError if the word is ambiguous.
+    """
+    matches = [resource for resource in sorted(resources) if _is_named(resource, word)]
+    return resolve_resource(word, matches) if matches else ""
+
+
+def _is_named(resource: str, word: str) -> bool:
+    try:
+        return bool(resolve_resource(word, (resource,)))
+    except UsageError:
+        return False

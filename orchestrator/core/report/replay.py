@@ -1,0 +1,54 @@
+"""The result of a replay, as text and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal
+
+from orchestrator.core.model.document import Document
+from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.text import pluralize, printable
+from orchestrator.etcd.snapshot import SnapshotFacts
+
+Lines = tuple[tuple[str, str], ...]
+
+
+class ReplayDocument(Document):
+    """A snapshot that was made from an older one and from the WAL."""
+
+    kind: Literal["snapshot-replay"] = "snapshot-replay"
+    path: str
+    snapshot: SnapshotFacts
+    replay: ReplayFacts
+
+
+def replay_lines(replay: ReplayFacts) -> Lines:
+    """Return labelled lines that say what was replayed, how far, what is left out, and which checks passed."""
+    lines = [
+        ("base", f"{replay.base}, revision {replay.base_revision}"),
+        *_labelled("WAL", replay.sources or ["not needed"]),
+        ("point", replay.point),
+        ("reached", _describe_revision(replay.revision, replay.time_utc)),
+        *_labelled("left out", _describe_left_out(replay)),
+        *_labelled("passed", [check.detail for check in replay.checks if check.has_passed]),
+        *_labelled("not checked", [check.detail for check in replay.checks if not check.has_passed]),
+    ]
+    return tuple((label, printable(text)) for label, text in lines)
+
+
+def _labelled(label: str, texts: Sequence[str]) -> list[tuple[str, str]]:
+    return [("" if number else label, text) for number, text in enumerate(texts)]
+
+
+def _describe_revision(revision: int, time_utc: str | None) -> str:
+    return f"revision {revision}, {f'about {time_utc}' if time_utc else 'time unknown'}"
+
+
+def _describe_left_out(replay: ReplayFacts) -> list[str]:
+    later = replay.end_revision - replay.revision
+    texts = (
+        [f"{pluralize(later, 'later revision')}, up to {_describe_revision(replay.end_revision, replay.end_time_utc)}"]
+        if later
+        else []
+    )
+    return [*texts, *filter(None, (replay.end_note,))] or ["nothing that the WAL has"]

@@ -1,0 +1,49 @@
+# Lists the directories that hold a copy of etcd's write-ahead log (WAL): the member's own, those that restores have set
+# aside, and the archive of scheduled backups. Changes nothing.
+# values: data member [wal] state cluster
+#   data, member, wal   etcd's data volume, its `member` directory, and its WAL directory if that is separate
+{% include "host/lib/facts.sh" %}
+{% include "host/lib/maybe_gzip.sh" %}
+read_blocks() { # FILE FIRST COUNT: prints blocks of 256 KiB.
+    dd if="$1" bs=262144 skip="$2" count="$3" 2>/dev/null
+}
+# last_data FILE: prints the last 2 MiB before the zeros that fill the rest of a segment. A value may contain zeros too,
+# but at most 1.5 MiB of them. So a binary search looks for the first run of 1.75 MiB.
+last_data() {
+    low=0 high=$(($(stat -c %s "$1") / 262144 + 1))
+    while [ "$low" -lt "$high" ]; do
+        middle=$(((low + high) / 2))
+        if [ "$(read_blocks "$1" "$middle" 7 | tr -d '\000' | head -c 1 | wc -c)" -gt 0 ]; then
+            low=$((middle + 1))
+        else
+            high=$middle
+        fi
+    done
+    read_blocks "$1" "$((low > 8 ? low - 8 : 0))" 8
+}
+number=0
+describe() { # KIND DIRECTORY
+    last=
+    for file in "$2"/*.wal "$2"/*.wal.gz "$2"/*.wal.gz.age; do
+        if [ -f "$file" ]; then last=$file; fi
+    done
+    [ -n "$last" ] || return 0
+    echo "$1 $(stat -c %Y "$last") $2" | fact "wal_directory_$number"
+    for file in "$2"/*.wal*; do echo "${file##*/}"; done | fact "wal_files_$number"
+    if [ "$1" != ARCHIVE ]; then
+        head -c 256 "$last" | base64 | fact "wal_head_$number"
+        last_data "$last" | maybe_gzip | base64 | fact "wal_tail_$number"
+    fi
+    number=$((number + 1))
+}
+describe LIVE "${wal:-$member/wal}"
+for kept in "$data".kr-* "$data"/.kr-*; do
+    describe KEPT "$kept/wal"
+    describe KEPT "$kept/member/wal"
+done
+if [ -n "$wal" ]; then
+    for kept in "$wal"/.kr-*; do describe KEPT "$kept"; done
+fi
+# The schedule's script names the directory of the backups.
+backups=$(grep -o "folder='[^']*'" "$state/backup-$cluster.sh" 2>/dev/null | head -n 1 | cut -d "'" -f 2)
+for series in "${backups:-/var/backups/etcd-$cluster}"/wal/*; do describe ARCHIVE "$series"; done

@@ -1,0 +1,43 @@
+"""Rolling a backup forward: resumed from another laptop, from a run's kept data, and as the fallback of `salvage`."""
+
+import json
+import shutil
+
+from tests.e2e.lab import truth
+from tests.e2e.lab.commands import each
+from tests.e2e.lab.hosts import MASTERS
+from tests.support.snapshots import ETCD
+
+KEY, VALUE = "/registry/precious", "written after the backup"
+
+
+def test_roll_forward_resumes_on_another_laptop_and_its_kept_wal_stays_a_source(fresh, laptop, other_laptop, tmp_path):
+    base = truth.back_up(fresh, tmp_path / "base.db").path
+    fresh.put(KEY, VALUE)
+    expected = truth.value_digests(fresh, KEY)
+    restore = ("restore", "-i", fresh.inventory, "--snapshot", base, "--at", "end", "--override", "quorum-healthy")
+    with laptop.start(*restore, "--confirm", "lab") as process:
+        process.until(" safeguard: ")  # no master has the replayed file yet
+        process.kill()
+    truth.expire_heartbeat(fresh)
+    copy = shutil.move(base, tmp_path / "copy.db")
+    resumed = other_laptop.run("resume", "-i", fresh.inventory, "--confirm", "lab", "--snapshot", copy)
+    assert resumed.code == 0, resumed
+    assert truth.value_digests(fresh, KEY) == expected != {}
+
+    replayed = laptop.run(
+        "snapshot", "replay", copy, "-i", fresh.inventory, "--at", "end", "--to", tmp_path / "again.db", "--json"
+    )
+    assert replayed.code == 0, replayed
+    assert ".kr-" in json.loads(replayed.out)["replay"]["sources"][-1]
+    assert VALUE.encode() in (tmp_path / "again.db").read_bytes()
+
+
+def test_salvage_rolls_a_backup_forward_if_no_database_opens(fresh, laptop, tmp_path):
+    base, salvaged = truth.back_up(fresh, tmp_path / "base.db").path, tmp_path / "salvaged.db"
+    fresh.put(KEY, VALUE)
+    each(MASTERS, lambda master: fresh.damage_database(master.name))
+    ended = laptop.run("salvage", "-i", fresh.inventory, "--to", salvaged, "--snapshot", base, "--etcd", ETCD, "--json")
+    assert ended.code == 0, ended
+    assert json.loads(ended.out)["replay"]["is_confirmed"]
+    assert VALUE.encode() in salvaged.read_bytes()
