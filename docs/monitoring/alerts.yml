@@ -60,6 +60,22 @@ groups:
           summary: No etcd backup on {{ $labels.host }} of {{ $labels.cluster }} was verified for two periods.
           description: "See journalctl -u 'orchestrator-verify-*' on {{ $labels.host }}."
 
+      - alert: EtcdBackupWalNotArchived
+        expr: etcd_backup_wal_failed == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: etcd's WAL on {{ $labels.host }} of {{ $labels.cluster }} is not being archived.
+          description: "etcd will purge the segments. For the cause, run orchestrator backup status -i INVENTORY"
+
+      - alert: EtcdBackupWalGap
+        expr: etcd_backup_wal_gaps > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The WAL archive on {{ $labels.host }} of {{ $labels.cluster }} has a gap.
+          description: "It lasts until the backups before it expire. For its time, run orchestrator backup status -i INVENTORY"
+
       - alert: EtcdBackupMasterUnreachable
         expr: etcd_backup_master_up == 0
         for: 30m

@@ -118,15 +118,15 @@ def list_backups(
 ) -> None:
     """List the backups in a directory, newest first.
 
-    Shows each backup's cluster and revision, and which checks it has passed.
+    Shows each backup's cluster and revision, which checks it has passed, and how far archived WAL continues it.
 
     Example: orchestrator backup list ~/backups
     """
-    from orchestrator.adapters.screen.layout import print_rows
+    from orchestrator.adapters.screen.layout import print_lines, print_rows
     from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.sources.catalog import list_backups_at
+    from orchestrator.app.sources.catalog import list_backups_at, wal_coverages_at
     from orchestrator.core.backups.locations import HostLocation, parse_location
-    from orchestrator.core.report.backups import backup_rows
+    from orchestrator.core.report.backups import backup_rows, wal_lines
     from orchestrator.core.report.json_output import backup_list_json
 
     async def work() -> None:
@@ -134,11 +134,15 @@ def list_backups(
         if isinstance(location, HostLocation):
             async with connect(inventory, quiet=quiet) as cluster:
                 backups = await list_backups_at(location, cluster)
+                coverages = await wal_coverages_at(location, cluster, backups)
         else:
             backups = await list_backups_at(location, None)
+            coverages = await wal_coverages_at(location, None, backups)
         if as_json:
-            print_json(backup_list_json(place, backups))
+            print_json(backup_list_json(place, backups, coverages))
         else:
-            print_rows(stdout_console(), backup_rows(backups) or (("no backups here",),))
+            print_rows(stdout_console(), backup_rows(backups, coverages) or (("no backups here",),))
+            if coverages:
+                print_lines(stdout_console(), wal_lines(coverages))
 
     run_command(work, inventory)

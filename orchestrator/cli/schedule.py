@@ -31,6 +31,9 @@ def schedule(
     verify: Annotated[
         str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 7d.")
     ] = "",
+    wal: Annotated[
+        bool, typer.Option("--wal", help="Also archive etcd's log, to recover any moment after a backup.")
+    ] = False,
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="Unit on the masters to start if a backup fails.")
     ] = "",
@@ -69,8 +72,8 @@ def schedule(
         verify_s = parse_period(verify, weekly=True) if verify else 0
         async with connect(inventory, quiet=quiet) as cluster:
             directory = backup_directory(cluster.inventory.cluster, folder)
-            terms = None if remove else ScheduleSettings(period, on, directory, keep, keep_days, unit, keys, verify_s)
-            planned = await schedules.plan_schedule(cluster, terms, inventory)
+            terms = ScheduleSettings(period, on, directory, keep, keep_days, unit, keys, verify_s, wal)
+            planned = await schedules.plan_schedule(cluster, None if remove else terms, inventory)
             if not as_json:
                 print_lines(stdout_console(), planned.diffs)
             if planned.plan and not dry_run:
@@ -106,7 +109,7 @@ def status(
 ) -> None:
     """Show the scheduled backups of every master.
 
-    Prints the last good backup with its age and size, and any failures.
+    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """

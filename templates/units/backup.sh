@@ -11,6 +11,11 @@ work='{{ work }}'
 remove_temporary_files() { rm -rf "$work" "$folder/.encrypted" "$folder/.facts"; }
 rm -rf "$work" "$folder/.work"
 mkdir -p "$work/now" || exit 1
+{%- if wal %}
+{% include "units/series.sh" %}
+# Record the open segment, from which the WAL continues this backup. A backup without that record is still a backup.
+base=$(is_private "$archive" >&2 && current_series)
+{%- endif %}
 export STATE="$work" RUN=now ATTEMPT=1 STEP=backup
 (
 {{ values }}
@@ -29,6 +34,9 @@ fi
 {%- endif %}
 if [ "$code" = 0 ]; then ( # A failure here is ignored: a backup without metadata is still a backup.
 {{ facts }}
+{%- if wal %}
+if [ -n "$base" ]; then known="$known, \"wal_series\":\"${base% *}\", \"wal_segment\":\"${base#* }\""; fi
+{%- endif %}
 set -- {{ shared }}
 {% include "units/facts.sh" %}
 ) >"$folder/.facts"; fi

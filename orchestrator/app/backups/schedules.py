@@ -99,12 +99,11 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Schedu
     """Raise RefusedError unless every named host can take scheduled backups safely.
 
     A host is not ready if other users could modify its backups, or if it cannot encrypt the backups. It is also not
-    ready if it lacks the systemd unit that should be started when a backup fails.
+    ready if it lacks the systemd unit that should be started when a backup fails, or gzip for archiving the WAL.
     """
     unit = on_failure_unit(terms.on_failure, cluster.inventory.cluster)
-    script = query_script(
-        "backup/is_ready.sh", {"folder": terms.directory, "on_failure": unit, "recipients": terms.age_options}
-    )
+    values = {"folder": terms.directory, "on_failure": unit, "wal": "yes" if terms.wal else ""}
+    script = query_script("backup/is_ready.sh", {**values, "recipients": terms.age_options})
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
     for name, output in zip(names, outputs, strict=True):
         if output.failure or output.exit_code != 0:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,8 +13,15 @@ from typing import TYPE_CHECKING
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.adapters.stores.master import list_master_backups
+from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.sources.locations import master_connection, open_external_storage
-from orchestrator.core.backups.catalog import StoredBackup, lone_snapshot, newer_faulty_backups, newest_good_backup
+from orchestrator.core.backups.catalog import (
+    StoredBackup,
+    lone_snapshot,
+    newer_faulty_backups,
+    newest_good_backup,
+    wal_coverages,
+)
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
@@ -22,6 +29,7 @@ from orchestrator.core.backups.locations import (
     Location,
     NewestInDirectory,
 )
+from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.text import format_utc, printable
 from orchestrator.errors import NextStep, UsageError, suggest_command
 
@@ -52,6 +60,23 @@ async def list_backups_at(
         )
     async with open_external_storage(location) as files:
         return await files.list_backups(cluster_name)
+
+
+async def wal_coverages_at(
+    location: Location, cluster: Cluster | None, backups: Sequence[StoredBackup]
+) -> dict[str, WalCoverage]:
+    """Return how far the directory's WAL archive continues each of its backups, by file name.
+
+    Only archives on a master or on the laptop are read. Raises OrchestratorError.
+    """
+    if not any(backup.has_wal_base for backup in backups):
+        return {}
+    if isinstance(location, LocalLocation):
+        return wal_coverages(backups, list_local_archive(Path(location.path)))
+    if isinstance(location, HostLocation) and cluster:
+        remote = master_connection(location, cluster)
+        return wal_coverages(backups, await list_master_archive(remote, location.path, cluster.scripts))
+    return {}
 
 
 async def newest_backup_at(

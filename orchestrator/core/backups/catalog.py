@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 
+from orchestrator.core.backups.wal_archive import WalArchive, WalCoverage
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
@@ -94,11 +95,14 @@ class BackupMetadata(_CommonMetadata):
 class ScheduledBackupMetadata(_CommonMetadata):
     """The metadata of a scheduled backup, which a master writes with ``templates/units/facts.sh``.
 
-    ``kube_system_uid`` is the UID of the kube-system namespace, which identifies the cluster.
+    ``kube_system_uid`` is the UID of the kube-system namespace, which identifies the cluster. If the master archives
+    its WAL, ``wal_segment`` is the segment that was open before the snapshot began, and ``wal_series`` is its series.
     """
 
     snapshot: FileFingerprint
     kube_system_uid: str = ""
+    wal_series: str = ""
+    wal_segment: str = ""
 
     @property
     def file(self) -> FileFingerprint:
@@ -125,6 +129,11 @@ class StoredBackup:
     size_bytes: int = 0
     metadata: BackupMetadata | ScheduledBackupMetadata | None = None
     metadata_error: str = ""
+
+    @property
+    def has_wal_base(self) -> bool:
+        """Whether the backup was taken by a schedule that archives the WAL."""
+        return isinstance(self.metadata, ScheduledBackupMetadata) and bool(self.metadata.wal_segment)
 
     @property
     def fault(self) -> str:
@@ -181,6 +190,16 @@ def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> 
     )
     good = metadata is not None and metadata.file.size_bytes == size_bytes
     return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
+
+
+def wal_coverages(backups: Iterable[StoredBackup], archive: WalArchive) -> dict[str, WalCoverage]:
+    """Return how far the archive continues each good backup that has recorded its WAL segment, by file name."""
+    coverages = {
+        backup.file: archive.coverage(backup.name, int(backup.taken_at_s), metadata.wal_series, metadata.wal_segment)
+        for backup in backups
+        if backup.good and isinstance(metadata := backup.metadata, ScheduledBackupMetadata)
+    }
+    return {file: coverage for file, coverage in coverages.items() if coverage}
 
 
 def is_backup_of(file: str, cluster: str) -> bool:

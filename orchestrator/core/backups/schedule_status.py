@@ -1,7 +1,7 @@
 """The status of scheduled backups, as text, as a Nagios check and as Prometheus metrics.
 
 Timers on the masters run two kinds of job: one takes a backup, and the other verifies the newest backup. A backup or a
-verification is called good if its job succeeded.
+verification is called good if its job succeeded. A third job may archive the WAL; ``wal_archive`` reads its status.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
+from orchestrator.core.backups.wal_archive import WalStatus, describe_gap, read_wal_status
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.text import format_duration, format_size, to_int
+from orchestrator.core.text import format_duration, format_size, format_utc, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.formats import check_format
 from orchestrator.frozen import Frozen
@@ -77,6 +78,7 @@ class MasterSchedule:
         last: How that job ended: `good`, `failed REASON` or `skipped REASON`.
         directory: Where the master stores its backups.
         verification: The status of the verifications, or None if the master verifies no backups.
+        wal: The status of the WAL archive, or None if the master archives no WAL.
     """
 
     host: str
@@ -92,6 +94,7 @@ class MasterSchedule:
     last: str = ""
     directory: str = ""
     verification: VerificationStatus | None = None
+    wal: WalStatus | None = None
 
     @property
     def age_s(self) -> int | None:
@@ -107,7 +110,10 @@ def _age_s(at_s: int | None, now_s: int) -> int | None:
     return None if at_s is None or at_s > now_s + MAX_CLOCK_AHEAD_S else max(0, now_s - at_s)
 
 
-FACTS = {"observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since"}
+FACTS = {
+    "lib/archiver_facts.sh": "wal_archivers",
+    "observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since",
+}
 """The facts that this module reads, by the script that prints them."""
 
 
@@ -141,6 +147,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
             _last_attempt(host, facts.get("verify_last", ""), failed, "orchestrator-verify-")[1],
             now_s,
         ),
+        wal=read_wal_status(facts.get("wal_archivers", "")),
     )
 
 
@@ -190,6 +197,7 @@ class BackupStatus(Frozen):
         name: The name of that backup.
         last: How the newest backup job ended: `good`, `failed REASON` or `skipped REASON`.
         verification: The status of the verifications, or null if the master verifies no backups.
+        wal: The status of the WAL archive, or null if the master archives no WAL.
     """
 
     host: str
@@ -201,6 +209,7 @@ class BackupStatus(Frozen):
     name: str
     last: str
     verification: VerificationStatus | None
+    wal: WalStatus | None = None
 
     @property
     def outcome(self) -> JobOutcome:
@@ -217,8 +226,10 @@ class BackupStatus(Frozen):
         """Whether the master needs attention.
 
         That is the case if the last backup job made no backup, a timer is not running, a verification has failed or is
-        overdue, or the last good backup is dated in the future.
+        overdue, the last good backup is dated in the future, or the WAL archive has a gap or a failing archiver.
         """
+        if self.wal and self.wal.has_problem:
+            return True
         verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
         return self.missed_backup or not self.timer_active or not verified or self.is_future_dated
 
@@ -241,6 +252,7 @@ def backup_statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, 
             name=schedule.name,
             last=schedule.last,
             verification=schedule.verification,
+            wal=schedule.wal,
         )
         for schedule in schedules
         if schedule.files or schedule.last_s is not None
@@ -260,6 +272,9 @@ def status_lines(
         timer = "" if status.timer_active else "; its timer is not running"
         failed = f"; last attempt: {status.last}" if status.missed_backup else ""
         lines.append((status.host, f"{good}{timer}{failed}{_describe_verification(status.verification)}"))
+        if wal := status.wal:
+            texts = (wal.summary, *map(describe_gap, wal.gaps), wal.failure)
+            lines.append((f"{status.host} WAL", "; ".join(filter(None, texts))))
     lines += [(host, f"no answer: {reason}") for host, reason in unreachable.items()]
     return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
 
@@ -314,9 +329,24 @@ def nagios_result(
         age_s for status in master_statuses if status.verification and (age_s := status.verification.age_s) is not None
     ]
     last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
+    window = _describe_wal(master_statuses)
     level = ("OK", "WARNING", "CRITICAL")[code]
-    text = f"ETCD BACKUP {level} - newest good backup is {format_duration(newest_age_s)} old{last}{trouble}"
+    text = f"ETCD BACKUP {level} - newest good backup is {format_duration(newest_age_s)} old{last}{window}{trouble}"
     return NagiosResult(f"{text} | age={newest_age_s}s;{warn_after_s};{critical_after_s}", code)
+
+
+def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
+    """Name the longest window that reaches a live WAL, and the archives' problems. Empty if no master archives."""
+    archives = {status.host: status.wal for status in master_statuses if status.wal}
+    live = [window for wal in archives.values() for window in wal.windows if window.is_live]
+    texts = []
+    if longest := min(live, key=lambda window: window.from_s, default=None):
+        texts.append(f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}")
+    elif archives:
+        texts.append("the live WAL continues no backup")
+    texts += [f"WAL gap on {host}" for host, wal in archives.items() if wal.gaps]
+    texts += [f"WAL archiver failing on {host}" for host, wal in archives.items() if wal.failure]
+    return "".join(f"; {text}" for text in texts)
 
 
 def prometheus_metrics(
@@ -363,6 +393,7 @@ def prometheus_metrics(
             "Whether no verification has succeeded for two periods.",
             {host: int(status.overdue) for host, status in verifications.items()},
         ),
+        *_wal_metrics(master_statuses),
     )
     lines = []
     for name, help_text, values in metrics:
@@ -370,6 +401,30 @@ def prometheus_metrics(
         lines += [f"# HELP {metric} {help_text}", f"# TYPE {metric} gauge"]
         lines += [f'{metric}{{cluster="{cluster}",host="{host}"}} {value}' for host, value in values.items()]
     return "".join(f"{line}\n" for line in lines)
+
+
+def _wal_metrics(master_statuses: Sequence[BackupStatus]) -> tuple[tuple[str, str, Mapping[str, int]], ...]:
+    """Return the name, help text and values by host of each metric about the WAL archives."""
+    archives = {status.host: status.wal for status in master_statuses if status.wal}
+    windows = {host: wal.windows[-1] for host, wal in archives.items() if wal.windows}
+    return (
+        (
+            "wal_window_start_timestamp_seconds",
+            "Start of the newest period that a backup and the WAL can recover.",
+            {host: window.from_s for host, window in windows.items()},
+        ),
+        (
+            "wal_window_end_timestamp_seconds",
+            "End of the newest period that a backup and the WAL can recover.",
+            {host: window.until_s for host, window in windows.items()},
+        ),
+        ("wal_gaps", "Number of gaps in the WAL archive.", {host: len(wal.gaps) for host, wal in archives.items()}),
+        (
+            "wal_failed",
+            "Whether the WAL archiver has failed, is stopped or is overdue.",
+            {host: int(bool(wal.failure)) for host, wal in archives.items()},
+        ),
+    )
 
 
 def _good_backup_values(master_statuses: Sequence[BackupStatus], name: str) -> dict[str, int]:

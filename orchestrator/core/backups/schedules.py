@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from jinja2 import DictLoader, Environment, StrictUndefined
 
+from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -28,8 +29,11 @@ _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
-SCHEDULE_FORMAT = 1
-"""The format version of a schedule's files and status files. A backup script that states no version has version 1."""
+SCHEDULE_FORMAT = 2
+"""The newest format version of a schedule's files and status files. A script that states no version has version 1.
+
+Version 2 adds the WAL archiver. A schedule without one keeps version 1, so that earlier releases can still manage it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +49,7 @@ class ScheduleSettings:
         on_failure: The systemd unit to start if a backup fails. It may be empty.
         encrypt_to: The public `age` keys for which backups are encrypted. If there are none, backups stay unencrypted.
         verify_s: The time between two verifications of a master's newest backup, or 0 for no verification.
+        wal: Whether the masters that take backups also archive etcd's closed WAL segments.
     """
 
     period_s: int
@@ -55,6 +60,7 @@ class ScheduleSettings:
     on_failure: str = ""
     encrypt_to: tuple[str, ...] = ()
     verify_s: int = 0
+    wal: bool = False
 
     @property
     def age_options(self) -> tuple[str, ...]:
@@ -122,7 +128,7 @@ def schedule_file_paths(host: Host, cluster: str) -> dict[str, str]:
     """
     units, state = host.paths.units, host.paths.state
     paths = {"backup.conf": f"/etc/tmpfiles.d/orchestrator-backup-{cluster}.conf"}
-    for kind in ("backup", "verify"):
+    for kind in ("backup", "verify", "wal"):
         paths |= {
             f"{kind}.{suffix}": posixpath.join(units, f"orchestrator-{kind}-{cluster}.{suffix}")
             for suffix in _UNIT_SUFFIXES
@@ -166,8 +172,11 @@ def render_schedule_files(
         }
         if settings.verify_s:
             values |= _verify_values(facts, settings, offset_s + index * settings.verify_s // len(chosen))
+        if settings.wal:
+            values |= _wal_values(cluster, facts, index * ARCHIVE_PERIOD_S // len(chosen))
+        is_wanted = {"backup": True, "verify": bool(settings.verify_s), "wal": settings.wal}
         paths = schedule_file_paths(host, cluster).items()
-        files = {path: name for name, path in paths if settings.verify_s or not name.startswith("verify.")}
+        files = {path: name for name, path in paths if is_wanted[name.partition(".")[0]]}
         files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
     return files_by_host
 
@@ -176,10 +185,11 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
     """Return the template values that all of a host's files share."""
     paths = schedule_file_paths(host, cluster)
     return {
-        "format": SCHEDULE_FORMAT,
+        "format": SCHEDULE_FORMAT if settings.wal else 1,
         "cluster": cluster,
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],
+        "wal_script": paths["wal.sh"],
         "state": host.paths.state,
         "folder": settings.directory,
         "work": _work_directory(host, cluster, settings),
@@ -188,6 +198,20 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
         "keep": "" if settings.keep is None else str(settings.keep),
         "days": "" if settings.keep_days is None else str(settings.keep_days),
         "verify_s": settings.verify_s,
+        "period_s": settings.period_s,
+        "wal": settings.wal,
+    }
+
+
+def _wal_values(cluster: str, facts: HostFacts, offset_s: int) -> dict[str, str]:
+    """Return the template values that say when a master archives its WAL, and where etcd keeps its files."""
+    etcd = facts.member.config
+    assert etcd is not None
+    paths = {"member": etcd.member_path, "wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
+    return {
+        "archiver": f"{cluster}.{facts.host}",
+        "wal_calendar": on_calendar(ARCHIVE_PERIOD_S, offset_s),
+        "wal_paths": shell_assignments(paths).rstrip("\n"),
     }
 
 

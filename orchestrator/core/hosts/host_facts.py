@@ -344,6 +344,7 @@ class HostFacts:
     unmet_prerequisites: tuple[Finding, ...] = ()
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
+    wal_archivers: str = ""  # unparsed, because only `check` needs it: see `core.backups.wal_archive`
 
 
 def restored_data_owner(facts: HostFacts, all_masters: Iterable[HostFacts]) -> str:

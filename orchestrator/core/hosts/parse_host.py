@@ -33,6 +33,7 @@ from orchestrator.core.text import printable, to_int
 from orchestrator.formats import NEWER_RELEASE_MESSAGE, NewerFormatError, check_format
 
 FACTS = {
+    "lib/archiver_facts.sh": "wal_archivers",
     "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
     " open_to_state routes selinux_enforces state_disk state_options systemd units units_sha256",
     "lib/kubelet_facts.sh": "image_disk image_gc_percent",
@@ -88,7 +89,8 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
         attempts=parse_attempts(facts.get("attempts", "")),
     )
-    return HostFacts(host=host.name, machine=machine, kubelet=parse_kubelet(facts), markers=markers)
+    kubelet, archivers = parse_kubelet(facts), facts.get("wal_archivers", "")
+    return HostFacts(host=host.name, machine=machine, kubelet=kubelet, markers=markers, wal_archivers=archivers)
 
 
 def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:

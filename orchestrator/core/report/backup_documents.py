@@ -8,6 +8,7 @@ from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.schedule_status import BackupStatus
+from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.model.document import Document
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.frozen import Frozen, HashNumber
@@ -96,6 +97,7 @@ class ListedBackup(Frozen):
         keys: The number of live keys in the snapshot.
         good: Whether the backup has metadata and its file has the recorded size.
         checked: What was checked when the backup was taken, or why the backup cannot be trusted.
+        wal: How far the WAL archive in the same directory continues the backup.
     """
 
     name: str
@@ -108,6 +110,7 @@ class ListedBackup(Frozen):
     size_bytes: int
     good: bool
     checked: str
+    wal: WalCoverage | None = None
 
 
 class BackupListDocument(Document):

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
 from orchestrator.core.text import format_size, format_utc, pluralize, printable
 
 
@@ -49,10 +50,34 @@ def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:
     return (*lines, *(("no secrets of", f"{host}: {reason}") for host, reason in archive.failed.items()))
 
 
-def backup_rows(backups: Iterable[StoredBackup]) -> tuple[tuple[str, ...], ...]:
-    """Return the backups as table rows below a header, newest first. Without backups, return no rows at all."""
-    rows = [_row(backup) for backup in sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)]
-    return (("TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *rows) if rows else ()
+def backup_rows(
+    backups: Iterable[StoredBackup], coverages: Mapping[str, WalCoverage] | None = None
+) -> tuple[tuple[str, ...], ...]:
+    """Return the backups as table rows below a header, newest first. Without backups, return no rows at all.
+
+    ``coverages`` says by file name how far the WAL continues a backup. If there are any, the table has a column `WAL`.
+    """
+    newest_first = sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)
+    rows = [("TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *map(_row, newest_first)]
+    if coverages:
+        cells = ("WAL", *(_describe_coverage(coverages.get(backup.file)) for backup in newest_first))
+        rows = [(*row[:-1], cell, row[-1]) for row, cell in zip(rows, cells, strict=True)]
+    return tuple(rows) if newest_first else ()
+
+
+def _describe_coverage(coverage: WalCoverage | None) -> str:
+    if coverage is None:
+        return "?"
+    if coverage.gap:
+        return "gap"
+    return "unbroken" if coverage.window else "none"
+
+
+def wal_lines(coverages: Mapping[str, WalCoverage]) -> tuple[str, ...]:
+    """Return a line for each period that can be recovered from these backups, and for each gap in their WAL."""
+    windows, gaps = merge_coverages(coverages.values())
+    texts = (*map(describe_window, windows), *map(describe_gap, gaps))
+    return tuple(f"WAL: {text}" for text in texts or ("no archived segment continues these backups",))
 
 
 def _row(backup: StoredBackup) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.salvage import SalvageCandidate, describe_missing_writes
 from orchestrator.core.backups.schedule_status import BackupStatus
+from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.finding import Finding, Severity
@@ -215,13 +216,16 @@ def backup_json(
     )
 
 
-def backup_list_json(location: str, backups: Iterable[StoredBackup]) -> BackupListDocument:
+def backup_list_json(
+    location: str, backups: Iterable[StoredBackup], coverages: Mapping[str, WalCoverage] | None = None
+) -> BackupListDocument:
     """Build the document that lists the backups in a location, newest first."""
     newest_first = sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)
-    return BackupListDocument(place=location, backups=tuple(_backup_entry(backup) for backup in newest_first))
+    entries = tuple(_backup_entry(backup, (coverages or {}).get(backup.file)) for backup in newest_first)
+    return BackupListDocument(place=location, backups=entries)
 
 
-def _backup_entry(backup: StoredBackup) -> ListedBackup:
+def _backup_entry(backup: StoredBackup, coverage: WalCoverage | None) -> ListedBackup:
     snapshot = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
     return ListedBackup(
         name=backup.name,
@@ -234,6 +238,7 @@ def _backup_entry(backup: StoredBackup) -> ListedBackup:
         size_bytes=backup.size_bytes,
         good=backup.good,
         checked=describe_backup_checks(backup),
+        wal=coverage,
     )
 
 

@@ -1,7 +1,8 @@
 # Exits 0 if this host can take scheduled backups, and otherwise prints the reason. Only root may be able to change the
 # backup directory FOLDER. If backups are encrypted, `age` must accept the recipients' keys.
-# values: folder [on_failure] recipients...
+# values: folder [on_failure] [wal] recipients...
 #   on_failure   a unit that systemd must be able to load
+#   wal          not empty if the WAL is archived, which needs gzip
 #   recipients   pairs of `-r` and a public key; none if backups are not encrypted
 {% include "host/lib/is_trusted.sh" %}
 is_private "$folder" || exit 1
@@ -11,6 +12,10 @@ if [ -n "$on_failure" ]; then
         echo "systemd cannot load $on_failure, the unit of --on-failure: ${loaded#LoadState=}"
         exit 1
     fi
+fi
+if [ -n "$wal" ]; then
+    command -v gzip >/dev/null || { echo "the program gzip is not installed, which --wal needs"; exit 1; }
+    is_private "$folder/wal" || exit 1
 fi
 [ "$#" -gt 0 ] || exit 0
 command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }

@@ -10,8 +10,10 @@
 {% include "host/lib/node_facts.sh" %}
 {% include "host/lib/pod_facts.sh" %}
 {% include "host/lib/unit_facts.sh" %}
+{% include "host/lib/archiver_facts.sh" %}
 host_facts "$@"
 node_facts
+archiver_facts "$state"/wal-*.sh
 if [ -n "$kubelet" ]; then (kubelet_facts "$kubelet"); fi
 if [ -n "$manifests" ]; then static_pod_facts; fi
 if [ -n "$agent" ]; then agent_facts "$@"; fi

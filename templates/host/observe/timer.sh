@@ -1,6 +1,7 @@
 # Reports a backup schedule's timers and files, and the results of its backups and verifications. Changes nothing.
 # values: files...
 {% include "host/lib/facts.sh" %}
+{% include "host/lib/archiver_facts.sh" %}
 if [ -d /run/systemd/system ]; then echo yes | fact systemd; fi
 units_in_state() { # STATE PATH...: prints the names of the units among these files that are in that state.
     state=$1
@@ -33,4 +34,5 @@ if [ -n "$folder" ]; then
     if [ -e "$folder/.verify.last" ]; then fact verify_last <"$folder/.verify.last"; fi
     if [ -e "$folder/.verify.good" ]; then fact verify_good <"$folder/.verify.good"; fi
 fi
+archiver_facts "$@"
 date +%s | fact clock

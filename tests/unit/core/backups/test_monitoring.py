@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from orchestrator.core.backups.schedule_status import backup_statuses, prometheus_metrics
-from tests.unit.core.backups.sample_schedule import VERIFIED, master_schedule
+from tests.unit.core.backups.sample_schedule import ARCHIVED, VERIFIED, master_schedule
 from tools.docs.markdown import ROOT, read
 
 ALERTS: list[dict[str, Any]] = [
@@ -21,7 +21,9 @@ QUERIES = [rule["expr"] for rule in ALERTS] + [
     target["expr"] for panel in DASHBOARD["panels"] for target in panel["targets"]
 ]
 QUERIES += [variable["query"] for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
-METRICS = prometheus_metrics("prod-1", backup_statuses((master_schedule(verification=VERIFIED),)), {"master-1": True})
+METRICS = prometheus_metrics(
+    "prod-1", backup_statuses((master_schedule(verification=VERIFIED, wal=ARCHIVED),)), {"master-1": True}
+)
 
 
 def test_queries_use_exactly_the_exported_metrics() -> None:

@@ -1,0 +1,53 @@
+"""List the WAL archive in a backup directory, on a master or on the laptop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY, WalArchive, parse_archive
+from orchestrator.core.model.call import Script
+from orchestrator.core.timeouts import QUERY_S
+from orchestrator.errors import UsageError, suggest_external
+from orchestrator.ports import Remote
+
+
+async def list_master_archive(remote: Remote, directory: str, scripts: Mapping[str, str]) -> WalArchive:
+    """Return the archive in a master's backup directory, with the live WAL that continues it. Raises UsageError."""
+    script = Script(file="observe/wal_archive.sh", values={"folder": directory}, timeout_s=QUERY_S)
+    output = await remote.query(script.command(scripts[script.file]))
+    if output.exit_code != 0:
+        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        raise UsageError(f"{remote.name}: cannot list {directory}/{ARCHIVE_DIRECTORY}: {reason}")
+    return parse_archive(output.text.splitlines())
+
+
+def list_local_archive(directory: Path) -> WalArchive:
+    """Return the archive in a copy of a master's backup directory. Raises UsageError."""
+    try:
+        return parse_archive(_describe_files(directory / ARCHIVE_DIRECTORY))
+    except OSError as error:
+        next_step = suggest_external("ls", "-l", str(error.filename))
+        raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
+
+
+def _describe_files(archive: Path) -> Iterator[str]:
+    """Yield the lines that `list_archive` prints on a master."""
+    if not archive.is_dir():
+        return
+    for series in (path for path in archive.iterdir() if path.is_dir()):
+        for path in series.iterdir():
+            with suppress(FileNotFoundError):  # an archiver may be at work in this directory
+                yield _describe_file(path)
+
+
+def _describe_file(path: Path) -> str:
+    series = path.parent.name
+    if path.name == ".lost":
+        return f"lost {series}"
+    if path.name == ".next" and path.is_file():
+        with path.open(encoding="ascii", errors="replace") as file:
+            return f"next {series}/{file.read(100).partition(' ')[0]}"
+    status = path.stat()
+    return f"segment {series}/{path.name} {int(status.st_mtime)} {status.st_size}"

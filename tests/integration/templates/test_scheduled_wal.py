@@ -1,0 +1,308 @@
+"""The WAL archiver as its timer runs it, on fake segments, and what the probes then report."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.backups.schedule_status import read_schedule
+from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
+from orchestrator.core.backups.wal_archive import WalStatus, parse_archive, read_wal_status
+from orchestrator.core.inventory.declared import Paths
+from orchestrator.distros import KUBLR
+from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, tree
+from tests.integration.templates.scheduled import beside, run
+from tests.support import builders
+from tests.support.age_keys import make_age_key
+
+DAY_S, GIB_IN_KIB = 86400, 1 << 20
+
+
+def name(number: int) -> str:
+    return f"{number:016x}-{number * 100:016x}.wal"
+
+
+def disk(total_gib: int, free_kib: int) -> str:
+    return f'df() {{ echo "/dev/a {total_gib * GIB_IN_KIB} 1 {free_kib} 50% /"; }}'
+
+
+@dataclass
+class Master:
+    """A master with a schedule that archives the WAL."""
+
+    host: FakeHost
+    wal: Path
+
+    @property
+    def folder(self) -> Path:
+        return self.host.root / "backups"
+
+    def install(self, *encrypt_to: str) -> Master:
+        inventory, masters = builders.inventory(), builders.masters()
+        paths = Paths(state=str(self.host.state), kublr=f"{self.host.programs}/kublr")
+        hosts = tuple(host.model_copy(update={"paths": paths}) for host in inventory.hosts)
+        wal_dir = "" if self.wal.parent == self.host.member else str(self.wal)
+        config = replace(masters["master-1"].member.config, member_path=str(self.host.member), wal_dir=wal_dir)
+        masters["master-1"] = builders.altered(masters["master-1"], config=config)
+        settings = ScheduleSettings(3600, 1, str(self.folder), encrypt_to=encrypt_to, wal=True)
+        inventory = inventory.model_copy(update={"hosts": hosts})
+        files = render_schedule_files(inventory, masters, KUBLR, builders.scripts(), read_templates(), settings)
+        for path, text in files["master-1"].items():
+            if path.endswith(".sh"):
+                Path(path).write_text(text)
+        self.host.program("systemctl", '[ "$1" = is-active ]')
+        (self.host.member / "snap").mkdir(parents=True, exist_ok=True)
+        return self
+
+    def write(self, *numbers: int, history: str = "a", age_s: int = 0) -> None:
+        """Write segments. Their first bytes are equal in all histories, as after two restores of one snapshot."""
+        self.wal.mkdir(parents=True, exist_ok=True)
+        for number in numbers:
+            (self.wal / name(number)).write_text(f"{number:64}secret of {history}")
+            os.utime(self.wal / name(number), (time.time() - age_s,) * 2)
+
+    def purge(self, *numbers: int) -> None:
+        for number in numbers:
+            (self.wal / name(number)).unlink()
+
+    def archive(self, functions: str = "") -> int:
+        """Run the archiver. Shell functions replace programs, because busybox ignores PATH for its own."""
+        script = self.host.root / "archiver.sh"
+        installed = (self.host.state / "wal-prod-1.sh").read_text()
+        script.write_text(f"{disk(100, 50 * GIB_IN_KIB)}\n{functions}\n{installed}")
+        return run(self.host, script)
+
+    def series(self) -> list[Path]:
+        return sorted((self.folder / "wal").glob("[0-9]*"))
+
+    def numbers(self) -> list[list[int]]:
+        return [sorted(int(path.name[:16], 16) for path in series.glob("0*.wal.gz*")) for series in self.series()]
+
+    def add_backup(self, number: int | None, age_s: int = 0, uid: str = "ours") -> Path:
+        """Write a backup that began in this segment of the newest series, or one without a record."""
+        path = self.folder / time.strftime("prod-1-%Y%m%dt%H%M%Sz.db", time.gmtime(time.time() - age_s))
+        path.write_text("x")
+        base = {} if number is None else {"wal_series": self.series()[-1].name, "wal_segment": name(number)}
+        path.with_suffix(".json").write_text(json.dumps(base | {"kube_system_uid": uid}, separators=(", ", ":")))
+        return path
+
+    def status(self) -> WalStatus:
+        files = [self.host.state / f"{kind}-prod-1.sh" for kind in ("backup", "wal")]
+        status = read_schedule("master-1", self.host.look("observe/timer.sh", files=files).stdout).wal
+        assert status is not None
+        return status
+
+
+@pytest.fixture
+def master(host: FakeHost) -> Master:
+    return Master(host, host.member / "wal").install()
+
+
+@pytest.mark.every_shell
+def test_closed_segments_are_copied_once_and_privately(master: Master) -> None:
+    master.write(8, 9, 10, age_s=500)
+    (master.wal / "0.tmp").write_text("preallocated")
+    before = tree(master.wal)
+    assert master.archive() == 0
+    (series,) = master.series()
+    path = series / f"{name(9)}.gz"
+    assert gzip.decompress(path.read_bytes()) == (master.wal / name(9)).read_bytes()
+    assert int(path.stat().st_mtime) == int((master.wal / name(9)).stat().st_mtime)
+    assert {entry.stat().st_mode & 0o777 for entry in master.folder.rglob("*")} == {0o600, 0o700}
+    assert (master.numbers(), tree(master.wal)) == ([[8, 9]], before)
+    assert master.archive("gzip() { return 1; }") == 0
+    master.purge(8, 9)
+    master.write(11)
+    assert master.archive() == 0
+    assert master.numbers() == [[8, 9, 10]]
+
+
+def test_restore_starts_a_series_and_rollback_continues_the_old_one(host: FakeHost) -> None:
+    master = Master(host, host.root / "separate wal").install()
+    master.write(0, 1)
+    assert master.archive() == 0
+    master.add_backup(0, age_s=60)
+    kept = master.wal.rename(host.root / "kept")
+    master.write(0, 1, 2, history="b")
+    assert master.archive() == 0
+    assert master.numbers() == [[0], [0, 1]]
+    assert [gzip.decompress((path / f"{name(0)}.gz").read_bytes())[-1:] for path in master.series()] == [b"a", b"b"]
+    status = master.status()
+    assert ([window.is_live for window in status.windows], status.has_problem) == ([False], False)
+    master.wal.rename(host.root / "aside")
+    kept.rename(master.wal)
+    master.write(2, 3)
+    assert master.archive() == 0
+    assert master.numbers() == [[0, 1, 2], [0, 1]]
+    assert [window.is_live for window in master.status().windows] == [True]
+
+
+def test_segment_that_is_purged_during_its_copy_is_complete(master: Master) -> None:
+    master.write(0, 1)
+    content = (master.wal / name(0)).read_bytes()
+    assert master.archive(f'gzip() {{ rm {master.wal / name(0)}; command gzip "$@"; }}') == 0
+    assert gzip.decompress((master.series()[0] / f"{name(0)}.gz").read_bytes()) == content
+
+
+@pytest.mark.every_shell
+def test_segment_that_is_purged_before_its_copy_is_a_gap(master: Master) -> None:
+    master.write(0, 1, age_s=30)
+    assert master.archive() == 0
+    master.add_backup(0, age_s=60)
+    later = master.add_backup(2, age_s=10)
+    master.write(2, 3)
+    assert master.archive("gzip() { return 1; }") == 1
+    assert (
+        master.archive(f'df() {{ rm -f {master.wal / name(0)} {master.wal / name(1)}; echo "a 9 1 99999999 1% /"; }}')
+        == 0
+    )
+    assert master.numbers() == [[0], [2]]
+    status = master.status()
+    assert [gap.segment for gap in status.gaps] == [name(1)[:16]]
+    assert (status.windows[-1].backup, status.windows[-1].is_live, status.failure) == (later.stem, True, "")
+
+
+def test_long_outage_of_the_archiver_is_a_gap_that_check_sees(master: Master) -> None:
+    master.write(0, 1)
+    assert master.archive() == 0
+    master.add_backup(0, age_s=60)
+    master.write(5, 6)
+    master.purge(0, 1)
+    assert master.archive() == 0
+    assert master.numbers() == [[0], [5]]
+    facts = master.host.facts("observe/host.sh", state=master.host.state, hosts="/dev/null")
+    status = read_wal_status(facts["wal_archivers"], "prod-1")
+    assert status is not None
+    assert [gap.segment for gap in status.gaps] == [name(1)[:16]]
+
+
+@pytest.mark.parametrize(("total_gib", "database_gib", "reserve_gib"), [(100, 1, 15), (20, 2, 5)])
+def test_reserve_on_etcds_disk_stays_free(master: Master, total_gib: int, database_gib: int, reserve_gib: int) -> None:
+    master.write(0, 1)
+    os.truncate(master.wal / name(0), 2048)
+    with (master.host.member / "snap/db").open("wb") as database:
+        database.truncate(database_gib << 30)
+    assert master.archive(disk(total_gib, reserve_gib * GIB_IN_KIB + 1)) == 1
+    assert master.numbers() == [[]]
+    assert f"must keep {reserve_gib * 1024} MiB" in master.status().failure
+    assert master.archive(disk(total_gib, reserve_gib * GIB_IN_KIB + 2)) == 0
+    assert master.numbers() == [[0]]
+
+
+def test_another_disk_needs_no_reserve(master: Master) -> None:
+    master.write(0, 1)
+    functions = """
+        df() { case $3 in */backups/*) echo "/dev/b 9 9 0 99% /b" ;; *) echo "/dev/a 9 9 0 99% /" ;; esac; }
+        stat() { case $* in *%d*/backups/*) echo other ;; *) command stat "$@" ;; esac; }
+    """
+    assert master.archive(functions) == 0
+    assert master.numbers() == [[0]]
+
+
+def test_nothing_is_archived_while_a_run_holds_the_host(master: Master) -> None:
+    master.write(0, 1, 2)
+    assert master.archive(f'gzip() {{ touch {master.host.state}/claim; command gzip "$@"; }}') == 0
+    assert master.archive() == 0
+    assert master.numbers() == [[0]]
+    status = master.status()
+    assert (status.last.split()[0], status.failure) == ("skipped", "")
+
+
+def test_missing_wal_is_a_failure(master: Master) -> None:
+    assert master.archive() == 1
+    assert f"there is no WAL segment in {master.wal}" in master.status().failure
+
+
+@pytest.mark.every_shell
+def test_retention_keeps_what_any_backup_needs(master: Master) -> None:
+    for number in range(6):
+        master.write(number, age_s=(10 - number) * DAY_S)
+    assert master.archive() == 0
+    foreign = [master.series()[0] / "notes.gz", master.series()[0] / f"{name(0)}.gz.mine"]
+    for path in foreign:
+        path.write_text("x")
+        os.utime(path, (0, 0))
+    master.add_backup(None, age_s=30 * DAY_S, uid="another cluster")
+    unrecorded = master.add_backup(None, age_s=9 * DAY_S)
+    master.add_backup(4)  # By the clock alone, this backup would need no archived segment.
+    assert master.archive() == 0
+    assert master.numbers() == [[0, 1, 2, 3, 4]]  # 0 is the foreign file
+    assert not (master.series()[0] / f"{name(0)}.gz").exists()
+    unrecorded.unlink()
+    assert master.archive() == 0
+    assert master.numbers() == [[0, 3, 4]]
+    assert all(path.exists() for path in foreign)
+
+
+def test_ended_series_goes_with_its_last_backup(master: Master) -> None:
+    master.write(0, 1, age_s=9 * DAY_S)
+    assert master.archive() == 0
+    old = master.add_backup(0, age_s=10 * DAY_S)
+    os.utime(master.series()[0] / ".next", (0, 0))
+    master.wal.rename(master.host.root / "kept")
+    master.write(0, 1, history="b")
+    assert master.archive() == 0
+    master.add_backup(1)
+    assert master.archive() == 0
+    assert master.numbers() == [[0], [0]]
+    old.unlink()
+    assert master.archive() == 0
+    assert [series.name[:6] for series in master.series()] == ["000002"]
+
+
+def test_encrypted_archive_never_holds_plaintext(master: Master, tmp_path: Path) -> None:
+    key, recipient = make_age_key(tmp_path / "key.txt")
+    master.install(recipient).write(0, 1)
+    for broken in ("gzip() { echo half; return 1; }", "age() { echo half; echo 'age: no' >&2; return 1; }"):
+        assert master.archive(broken) == 1
+        assert [path.name for path in master.series()[0].iterdir()] == [".next"]
+    assert master.status().failure.endswith(f"cannot store {name(0)}: age: no")
+    assert master.archive() == 0
+    path = master.series()[0] / f"{name(0)}.gz.age"
+    assert set(path.parent.iterdir()) == {path, path.parent / ".next"}
+    decrypted = subprocess.run(("age", "-d", "-i", key, path), capture_output=True, check=True).stdout
+    assert gzip.decompress(decrypted) == (master.wal / name(0)).read_bytes()
+
+
+def test_backup_records_the_segment_that_was_open_and_is_listed(master: Master, snapshot: Path) -> None:
+    host = master.host
+    master.write(0, 1)
+    host.program("kublr", f'echo cut >{master.wal / name(2)}; cp {snapshot} "$4"')
+    assert run(host, host.state / "backup-prod-1.sh") == 0
+    metadata = beside(host)
+    assert (metadata.wal_series, metadata.wal_segment) == (master.series()[0].name, name(1))
+    assert [window.is_live for window in master.status().windows] == [True]
+    assert master.archive() == 0
+    assert master.numbers() == [[0, 1]]
+    archive = parse_archive(host.look("observe/wal_archive.sh", folder=master.folder).stdout.splitlines())
+    coverage = archive.coverage("a", 0, metadata.wal_series, metadata.wal_segment)
+    assert coverage and coverage.window and coverage.window.is_live
+
+    copy = shutil.copytree(master.folder, host.root / "copy")
+    command = (sys.executable, "-m", "orchestrator", "backup", "list", str(copy))
+    text = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    assert ("unbroken" in text, "WAL: recoverable from " in text, "live" in text) == (True, True, False)
+    (copy / "wal" / metadata.wal_series / f"{name(1)}.gz").unlink()
+    (listed,) = json.loads(subprocess.run((*command, "--json"), capture_output=True, check=True).stdout)["backups"]
+    assert (listed["wal"]["window"], listed["wal"]["gap"]["segment"]) == (None, name(1)[:16])
+
+
+@WITHOUT_APPLETS
+def test_host_without_gzip_is_not_ready(host: FakeHost) -> None:
+    for program in ("stat", "getent", "cut", "grep", "readlink"):
+        (host.programs / program).symlink_to(str(shutil.which(program)))
+    assert host.look("backup/is_ready.sh", folder=host.root / "backups", wal="yes").returncode == 0
+    host.environment["PATH"] = str(host.programs)
+    assert host.look("backup/is_ready.sh", folder=host.root / "backups").returncode == 0
+    refused = host.look("backup/is_ready.sh", folder=host.root / "backups", wal="yes")
+    assert (refused.returncode, "gzip is not installed" in refused.stdout) == (1, True)
