@@ -31,9 +31,7 @@ def schedule(
     verify: Annotated[
         str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 7d.")
     ] = "",
-    wal: Annotated[
-        bool, typer.Option("--wal", help="Also archive etcd's log, to recover any moment after a backup.")
-    ] = False,
+    wal: Annotated[bool, typer.Option("--wal", help="Also archive the WAL, to recover any moment.")] = False,
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="Unit on the masters to start if a backup fails.")
     ] = "",

@@ -26,7 +26,7 @@ async def list_master_archive(remote: Remote, directory: str, scripts: Mapping[s
 def list_local_archive(directory: Path) -> WalArchive:
     """Return the archive in a copy of a master's backup directory. Raises UsageError."""
     try:
-        return parse_archive(_describe_files(directory / ARCHIVE_DIRECTORY))
+        return parse_archive(list(_describe_files(directory / ARCHIVE_DIRECTORY)))
     except OSError as error:
         next_step = suggest_external("ls", "-l", str(error.filename))
         raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error

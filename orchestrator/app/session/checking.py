@@ -18,7 +18,6 @@ from orchestrator.core.checks import RestoreMethod, blockers, check_all
 from orchestrator.core.checks.cluster import missing_hook_finding
 from orchestrator.core.checks.diagnosis import Diagnosis, diagnose
 from orchestrator.core.checks.hosts import unreachable_host_findings
-from orchestrator.core.checks.wal_archive import check_wal_archives
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
@@ -103,7 +102,10 @@ async def examine_and_diagnose(
     ``options`` are the command-line options for a suggested `plan` command. Without options, `plan` is not suggested.
     """
     health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
-    health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
+    if any(facts.wal_archivers.strip() for facts in preflight.observation.facts_by_host.values()):
+        from orchestrator.core.checks.wal_archive import check_wal_archives  # `check` must start fast
+
+        health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
     preflight = replace(preflight, findings=sort_findings((*preflight.findings, *health_findings)))
     if options and any(finding.name == "quorum-healthy" for finding in blockers(preflight.findings)):
         options = (*options, "--override", "quorum-healthy")

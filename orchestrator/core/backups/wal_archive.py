@@ -10,7 +10,7 @@ Everything here follows from names and times. Only a replay reads the segments, 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -102,7 +102,7 @@ class WalArchive:
         return WalCoverage(window=window, gap=WalGap(segment=f"{end:016x}", after_s=until_s) if has_gap else None)
 
 
-def parse_archive(lines: Iterable[str]) -> WalArchive:
+def parse_archive(lines: Sequence[str]) -> WalArchive:
     """Parse the output of `list_archive` in ``templates/host/lib/wal_archive.sh``, ignoring all other lines."""
     histories: dict[str, _History] = {}
     size_bytes = 0

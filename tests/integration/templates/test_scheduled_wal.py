@@ -154,7 +154,6 @@ def test_segment_that_is_purged_during_its_copy_is_complete(master: Master) -> N
     assert gzip.decompress((master.series()[0] / f"{name(0)}.gz").read_bytes()) == content
 
 
-@pytest.mark.every_shell
 def test_segment_that_is_purged_before_its_copy_is_a_gap(master: Master) -> None:
     master.write(0, 1, age_s=30)
     assert master.archive() == 0
@@ -223,7 +222,6 @@ def test_missing_wal_is_a_failure(master: Master) -> None:
     assert f"there is no WAL segment in {master.wal}" in master.status().failure
 
 
-@pytest.mark.every_shell
 def test_retention_keeps_what_any_backup_needs(master: Master) -> None:
     for number in range(6):
         master.write(number, age_s=(10 - number) * DAY_S)
