@@ -5,7 +5,7 @@ import shutil
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each
-from tests.e2e.lab.hosts import MASTERS
+from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.support.snapshots import ETCD
 
 KEY, VALUE = "/registry/precious", "written after the backup"
@@ -41,3 +41,33 @@ def test_salvage_rolls_a_backup_forward_if_no_database_opens(fresh, laptop, tmp_
     assert ended.code == 0, ended
     assert json.loads(ended.out)["replay"]["is_confirmed"]
     assert VALUE.encode() in salvaged.read_bytes()
+
+
+def test_archived_segment_bridges_the_time_that_the_members_have_purged(fresh, laptop, tmp_path):
+    inventory, first = ("-i", fresh.inventory), MASTERS[0].name
+    # /run is not on etcd's disk, so the test does not depend on this machine's free space.
+    schedule = ("backup", "schedule", *inventory, "--confirm", "lab")
+    scheduled = laptop.run(*schedule, "--every", "1d", "--on", "1", "--folder", "/run/lab-backups", "--wal")
+    assert scheduled.code == 0, scheduled
+    try:
+        fresh.exec(first, ["systemctl", "start", "orchestrator-backup-lab.service"])
+        for _ in range(50):  # more than one segment of 64 MB
+            fresh.put("/registry/ballast", "x" * 1_400_000)
+        fresh.put(KEY, VALUE)
+        fresh.exec(first, ["systemctl", "start", "orchestrator-wal-lab.service"])
+        status = laptop.run("backup", "status", *inventory, "--json")
+        archive = json.loads(status.out)["masters"][0]["wal"]
+        assert ([window["is_live"] for window in archive["windows"]], archive["gaps"]) == ([True], []), status
+        for master in MASTERS:  # as if etcd had purged its first segment
+            fresh.exec(master.name, ["sh", "-c", f"rm {DATA}/member/wal/0000000000000000-*.wal"])
+
+        target = tmp_path / "end.db"
+        ended = laptop.run("snapshot", "replay", "latest", *inventory, "--at", "end", "--to", target, "--json")
+        assert ended.code == 0, ended
+        archived, live = json.loads(ended.out)["replay"]["sources"]
+        assert archived.startswith(f"{first}:/run/lab-backups/wal/") and live.endswith("/member/wal")
+        assert VALUE.encode() in target.read_bytes()
+    finally:
+        removed = laptop.run(*schedule, "--remove")
+        fresh.exec(first, ["rm", "-rf", "/run/lab-backups"])
+    assert removed.code == 0, removed
