@@ -14,6 +14,7 @@ Pair = tuple[bytes | memoryview, bytes | memoryview]
 """The key and the value of one entry."""
 _BRANCH_KEYS = 64
 """The number of children of a branch page. That many revisions, with their headers, fit into a page of 4 KiB."""
+_MAX_LEAF_ENTRIES = 0xFFFE  # a page header counts its elements in 16 bits
 
 
 class DatabaseWriter:
@@ -54,7 +55,7 @@ class DatabaseWriter:
         used_bytes = PAGE_HEADER.size
         for entry in entries:
             size_bytes = LEAF.size + len(entry[0]) + len(entry[1])
-            if len(leaf) > 1 and size_bytes > -used_bytes % self._page_size:
+            if len(leaf) > 1 and (size_bytes > -used_bytes % self._page_size or len(leaf) == _MAX_LEAF_ENTRIES):
                 yield leaf
                 leaf, used_bytes = [], PAGE_HEADER.size
             leaf.append(entry)

@@ -7,7 +7,9 @@ Source: etcd v3.6.16 api/etcdserverpb/{raft_internal,rpc}.proto.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from enum import IntEnum
+from itertools import count
 from typing import NamedTuple
 
 from orchestrator.etcd import wire
@@ -17,6 +19,9 @@ _WITHOUT_EFFECT = frozenset((3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 13
 """Requests that change no key: reads, lease checkpoints, logins, and the versions and attributes of members."""
 _AUTH_CHANGES = range(1000, 1300)
 _MAX_NESTING = 16
+_MAX_TXN_PARTS = 100_000
+"""The conditions and operations of one request. etcd's default limit is 128 for each list of a transaction."""
+_HIGHEST_REQUEST, _RANGE_END = 9999, 64
 _EMPTY = memoryview(b"")
 
 
@@ -115,7 +120,7 @@ def decode_request(data: bytes) -> Request | None:
     Raises ``UnsupportedError``.
     """
     try:
-        fields = dict(wire.fields(memoryview(data)))
+        fields = _known_fields(memoryview(data), _HIGHEST_REQUEST)
         fields.pop(_HEADER, None)
         fields.pop(1, None)  # the request's id
         # An empty entry starts a leader's term. Field 2 is a request of the v2 API, or the method of a bare one.
@@ -145,7 +150,7 @@ def _decode(number: int, body: memoryview) -> Request | None:
         case 5:
             return _delete_range(body)
         case 6:
-            return _txn(body, 0)
+            return _txn(body, 0, count(1))
         case 7:
             return Compaction(_number(_known_fields(body, 2), 1))
         case 8:
@@ -172,23 +177,25 @@ def _delete_range(body: memoryview) -> DeleteRange:
     return DeleteRange(_bytes(fields, 1), _bytes(fields, 2))
 
 
-def _txn(body: memoryview, depth: int) -> Txn:
+def _txn(body: memoryview, depth: int, parts: Iterator[int]) -> Txn:
     if depth > _MAX_NESTING:
         raise UnsupportedError(f"a transaction that is nested more than {_MAX_NESTING} times")
     txn = Txn([], [], [])
     for number, value in wire.fields(body):
+        if next(parts) > _MAX_TXN_PARTS:
+            raise UnsupportedError(f"a transaction with more than {_MAX_TXN_PARTS:,} conditions and operations")
         if number == 1:
             txn.conditions.append(_compare(_message(value)))
         elif number in (2, 3):
-            (txn.success if number == 2 else txn.failure).append(_operation(_message(value), depth))
+            (txn.success if number == 2 else txn.failure).append(_operation(_message(value), depth, parts))
         else:
             raise UnsupportedError(f"a transaction with an unknown field ({number})")
     return txn
 
 
 def _compare(body: memoryview) -> Compare:
-    fields = dict(wire.fields(body))
-    range_end = _message(fields.pop(64, _EMPTY)).tobytes()
+    fields = _known_fields(body, _RANGE_END)
+    range_end = _message(fields.pop(_RANGE_END, _EMPTY)).tobytes()
     if max(fields, default=0) > 8:
         raise UnsupportedError(f"a comparison with an unknown field ({max(fields)})")
     target = _TARGETS[_number(fields, 2)]
@@ -196,7 +203,7 @@ def _compare(body: memoryview) -> Compare:
     return Compare(_bytes(fields, 3), range_end, target, _OPERATORS[_number(fields, 1)], operand)
 
 
-def _operation(body: memoryview, depth: int) -> Operation:
+def _operation(body: memoryview, depth: int, parts: Iterator[int]) -> Operation:
     ((number, value),) = wire.fields(body)
     match number:
         case 1:
@@ -206,14 +213,16 @@ def _operation(body: memoryview, depth: int) -> Operation:
         case 3:
             return _delete_range(_message(value))
         case 4:
-            return _txn(_message(value), depth + 1)
+            return _txn(_message(value), depth + 1, parts)
     raise UnsupportedError(f"a transaction with an unknown operation ({number})")
 
 
 def _known_fields(body: memoryview, highest_number: int) -> dict[int, wire.Value]:
-    fields = dict(wire.fields(body))
-    if fields and max(fields) > highest_number:
-        raise UnsupportedError(f"a request with an unknown field ({max(fields)})")
+    fields = {}
+    for number, value in wire.fields(body):
+        if number > highest_number:
+            raise UnsupportedError(f"a request with an unknown field ({number})")
+        fields[number] = value
     return fields
 
 

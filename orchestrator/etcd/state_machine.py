@@ -133,6 +133,8 @@ class StateMachine:
         writes = [operation for operation in operations if not isinstance(operation, Read)]
         if not writes:
             return True
+        if len(writes) > 1 and _repeats_a_put(writes):  # with `ignore_value`, a few bytes would copy a value many times
+            raise UnsupportedError("a transaction that writes a key twice, which etcd does not let into its WAL")
         for operation in operations:
             if isinstance(operation, Put) and not self._is_valid(operation):
                 return False
@@ -209,6 +211,11 @@ class StateMachine:
             self.lease_keys[old_lease].discard(key)
         if new_lease in self.lease_keys:
             self.lease_keys[new_lease].add(key)
+
+
+def _repeats_a_put(writes: Sequence[Put | DeleteRange]) -> bool:
+    keys = [write.key for write in writes if isinstance(write, Put)]
+    return len(set(keys)) < len(keys)
 
 
 def _needs_space(request: Txn | Put | DeleteRange) -> bool:

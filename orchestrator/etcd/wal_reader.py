@@ -26,7 +26,9 @@ NORMAL, CONF_CHANGE = 0, 1
 MAX_SEGMENT_BYTES = 128 << 20
 """etcd starts a new segment after 64 MB, but first finishes the current batch of entries."""
 _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
-_SECTOR_BYTES = 512
+_SECTOR_BYTES, _PAGE_BYTES = 512, 4096
+_MAX_FALSE_STARTS = 64
+"""How often the search of a tail may find records that do not reach its end. Each costs a pass over the tail."""
 _LENGTH = struct.Struct("<Q")
 _NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 _RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
@@ -120,7 +122,8 @@ class WalReader:
     def _skip_to(self, index: int, term: int) -> None:
         """Drop the pending entries if a Raft snapshot came from the leader, because they may never have counted."""
         first_pending = self.pending[0].raft_index if self.pending else self._committed + 1
-        is_own = index < first_pending or any(entry[:2] == (index, term) for entry in self.pending)
+        offset = index - first_pending
+        is_own = offset < 0 or (offset < len(self.pending) and self.pending[offset][:2] == (index, term))
         if not is_own:
             self._discard_pending()
             self._committed = index
@@ -146,7 +149,8 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
     checksum of the record after it.
     """
     view, data_end, start = memoryview(tail), _length_without_zeros(memoryview(tail)), 0
-    while start < data_end:
+    false_starts = 0
+    while start < data_end and false_starts < _MAX_FALSE_STARTS:
         position, previous_crc, end = None, None, start
         for kind, crc, data, following in _records(view, start):
             if previous_crc is not None and crc32c(data, previous_crc) != crc:
@@ -155,11 +159,13 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
                 try:
                     entry = _decode_entry(data)
                 except wire.WireError:
+                    false_starts += 1
                     break
                 position = entry.term, entry.raft_index
             previous_crc, end = crc, following
         if position and not wal.has_data_after_tear(view[end:data_end], ()):
             return position
+        false_starts += bool(position)
         start = max(end, start + FRAME_BYTES)
     return None
 
@@ -167,14 +173,15 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
 def _is_torn(rest: memoryview) -> bool:
     """Return whether the bytes from a bad frame on can be the result of a crash during the last write.
 
-    An intact record may follow only if the disk has skipped a sector before it.
+    Intact records may follow only if the disk has skipped a sector before them, and only within one page. The bad
+    frame's own length cannot decide that, because the length may be what is damaged.
     """
     if wal.has_data_after_tear(rest, ()):
         return False
     data_end = _length_without_zeros(rest)
-    if bytes(_SECTOR_BYTES) in rest[:data_end].tobytes():
-        return True
-    return not any(next(_records(rest, offset), None) for offset in range(FRAME_BYTES, data_end, FRAME_BYTES))
+    offsets = range(FRAME_BYTES, data_end, FRAME_BYTES)
+    intact = next((offset for offset in offsets if next(_records(rest, offset), None)), None)
+    return intact is None or (data_end - intact <= _PAGE_BYTES and bytes(_SECTOR_BYTES) in rest[:intact].tobytes())
 
 
 def _records(segment: memoryview, offset: int) -> Iterator[tuple[int, int, memoryview, int]]:
@@ -196,10 +203,13 @@ def _records(segment: memoryview, offset: int) -> Iterator[tuple[int, int, memor
 
 
 def _decode_entry(record: memoryview) -> RaftEntry:
-    entry = dict(wire.fields(record))
+    entry = {number: value for number, value in wire.fields(record) if number <= 4}
     kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
     if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):
         raise wire.WireError("it is not a Raft entry")
+    # The checksum does not cover a record's type, and one flipped bit turns a state record into an entry.
+    if kind not in (NORMAL, CONF_CHANGE) or (term | index) >> 63:
+        raise wire.WireError("its type, term or index is invalid")
     return RaftEntry(index, term, kind, data.tobytes())
 
 

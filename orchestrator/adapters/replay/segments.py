@@ -55,18 +55,23 @@ def _describe(directory: Path) -> WalSource | None:
 
 
 def read_segment_file(path: Path) -> bytes:
-    """Return the stored bytes of a segment, but no more than a segment can have. Raises OSError."""
+    """Return the stored bytes of a segment, but only one more than a segment can have. Raises OSError."""
     with path.open("rb") as file:
-        return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES))
+        return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES + 1))
 
 
 def unpack_segment(stored: bytes, name: str) -> memoryview:
     """Decrypt and decompress a segment as needed. Raises WalError, or UsageError if the secret key is missing."""
+    if len(stored) > MAX_SEGMENT_BYTES:  # the part that was read would look like a segment with a torn tail
+        raise WalError(f"it has more than {MAX_SEGMENT_BYTES >> 20} MiB")
     if name.endswith(".age"):
         identity = os.environ.get(IDENTITY_FILE_VARIABLE)
         if not identity:
             raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
-        stored = decrypt_bytes(stored, Path(identity), name)
+        try:
+            stored = decrypt_bytes(stored, Path(identity), name)
+        except OSError as error:
+            raise WalError(f"its encrypted content is damaged: {error}") from error
     if not stored.startswith(b"\x1f\x8b"):
         return memoryview(stored)
     content = bytearray()

@@ -34,6 +34,7 @@ class ObjectChange:
     Attributes:
         is_exact: False if the revision may be off by a few.
         contents: For the deletion of a namespace, the objects that were deleted with it.
+        is_latest: For a deletion, whether the object has no later one.
     """
 
     key: ObjectKey
@@ -42,6 +43,7 @@ class ObjectChange:
     is_exact: bool
     time_s: float | None
     contents: set[ObjectKey] = field(default_factory=set)
+    is_latest: bool = True
 
     @property
     def is_deletion(self) -> bool:
@@ -86,6 +88,7 @@ def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFil
 def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple[ObjectChange, bool]]:
     """Yield each change, and whether it is part of a namespace's deletion. A deletion is completed in place later."""
     deleting: dict[ObjectKey, ObjectChange] = {}
+    deleted: dict[ObjectKey, ObjectChange] = {}
     for write in writes:
         key = read_key(prefix, write.key)
         namespace_deletion = deleting.get(ObjectKey(NAMESPACES, "", key.namespace))
@@ -94,8 +97,11 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple
             change = ObjectChange(key, verb, write.revision, write.is_exact, write.time_s)
             if write.value is None or is_being_deleted(write.value):
                 change.verb, deleting[key] = ChangeVerb.DELETING, change
+                if key in deleted:
+                    deleted[key].is_latest = False
             yield change, namespace_deletion is not None
         if write.value is None:
-            deleting.pop(key).verb = ChangeVerb.DELETED
+            deleted[key] = deleting.pop(key)
+            deleted[key].verb = ChangeVerb.DELETED
             if namespace_deletion and key.resource not in _ROUTINE:
                 namespace_deletion.contents.add(key)

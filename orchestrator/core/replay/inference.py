@@ -4,6 +4,9 @@ The WAL has requests, not results. But Kubernetes makes every write conditional 
 it. So the next request for a key reveals the revision of the previous write. Leases are renewed every two seconds,
 which pins the revisions in between. A write that precedes any other of its key is assumed to have succeeded, unless
 those numbers contradict it.
+
+This relies on clients that retry a failed update with the key's current revision, as the API server does. If a key's
+first requests in the WAL expect several outdated revisions in ascending order, they look like successful writes.
 """
 
 from __future__ import annotations
@@ -25,11 +28,15 @@ from orchestrator.etcd.requests import (
     LeaseGrant,
     LeaseRevoke,
     Put,
+    Read,
     Txn,
     UnsupportedError,
     decode_request,
 )
 from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner
+
+_MAX_REVISION = 1 << 62
+"""No cluster gets this far. The limit leaves room to count on from an expected revision in 64 bits."""
 
 
 class _Outcome(IntEnum):
@@ -41,8 +48,8 @@ class LoggedWrite:
     """One write of one key.
 
     Attributes:
-        revision: Its revision; 0 if the WAL reveals none at all.
-        is_exact: False if the revision may be off by a few, because a nearby write may have failed.
+        revision: Its revision; 0 if the WAL reveals none.
+        is_exact: False if the revision may be off by a few, because this write or a nearby one may have failed.
         value: The new value; None for a deletion.
         is_creation: Whether the key did not exist before.
     """
@@ -97,8 +104,14 @@ class WriteInference:
     _alarms: set[tuple[int, int]] = field(default_factory=set)
     _wanted: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)  # step, key, is new, value's offsets
     _clock: RevisionClock = field(default_factory=RevisionClock)  # by step instead of revision
+    _gaps: list[int] = field(default_factory=list)  # the first step after each gap
     _floor: int = 0
     _scratch_bytes: int = 0
+
+    @property
+    def has_gap(self) -> bool:
+        """Whether entries are missing between the first one that was read and the last."""
+        return bool(self._gaps)
 
     def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
         """Return whether a WAL is from the same cluster as the entries so far."""
@@ -113,8 +126,9 @@ class WriteInference:
             return
         if not self.allows_gaps:
             require_no_gap(self.index, entry)
-        elif entry.raft_index > self.index + 1:  # what is known about the keys may be outdated
-            self._last, self._lease_keys, self._granted = {}, {}, set()
+        elif self._cluster_id and entry.raft_index > self.index + 1:  # what is known about the keys may be outdated
+            self._last, self._lease_keys, self._granted, self._alarms = {}, {}, set(), set()
+            self._gaps.append(len(self._outcomes))
         self.index, self._cluster_id = entry.raft_index, owner.cluster_id
         try:
             request = decode_request(entry.data) if entry.kind == NORMAL else None
@@ -131,7 +145,8 @@ class WriteInference:
             case LeaseRevoke(lease):
                 keys = sorted(self._lease_keys.pop(lease, ()))
                 if keys or lease not in self._granted:
-                    step = self._new_step(_Outcome.SUCCEEDED if keys else _Outcome.ASSUMED)
+                    has_key = any(self._is_certain(self._last[key]) for key in keys)
+                    step = self._new_step(_Outcome.SUCCEEDED if has_key else _Outcome.ASSUMED)
                     for key in keys:
                         self._record(step, DeleteRange(key), 0, is_creation=False)
                 self._granted.discard(lease)
@@ -140,7 +155,11 @@ class WriteInference:
 
     def _transact(self, txn: Txn) -> None:
         writes = [operation for operation in txn.success if isinstance(operation, Put | DeleteRange)]
-        if not writes or (self._alarms and any(isinstance(write, Put) for write in writes)):
+        if self._alarms and any(isinstance(write, Put) for write in writes):
+            return
+        if not writes:
+            if any(not isinstance(operation, Read) for operation in (*txn.success, *txn.failure)):
+                self._new_step(_Outcome.ASSUMED)  # not from Kubernetes, but it may have made a revision
             return
         expected, is_creation = 0, False
         match txn.conditions:
@@ -148,17 +167,8 @@ class WriteInference:
                 (key, b"", CompareTarget.MOD | CompareTarget.CREATE as target, CompareOperator.EQUAL, int(expected))
             ] if target is CompareTarget.MOD or not expected:
                 outcome, is_creation = self._judge_revision(key, expected), not expected
-            case [
-                (key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))
-            ]:  # the API servers' compactor
-                last = self._last.get(key)
-                outcome = (
-                    _Outcome.ASSUMED
-                    if not last
-                    else _Outcome.SUCCEEDED
-                    if expected > last.expected
-                    else _Outcome.FAILED
-                )
+            case [(key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))]:
+                outcome = self._judge_version(key, expected)
             case [] if any(isinstance(write, Put) for write in writes):
                 outcome = _Outcome.SUCCEEDED
             case _:
@@ -169,21 +179,37 @@ class WriteInference:
             for write in writes:
                 self._record(step, write, expected, is_creation=is_creation)
 
+    def _is_certain(self, write: _LastWrite) -> bool:
+        return self._outcomes[write.step] == _Outcome.SUCCEEDED
+
+    def _judge_version(self, key: bytes, expected: int) -> _Outcome:
+        """Decide whether a key had the expected version. The API servers elect their compactor this way."""
+        if not (last := self._last.get(key)):
+            return _Outcome.ASSUMED
+        if expected <= last.expected:
+            return _Outcome.FAILED
+        return _Outcome.SUCCEEDED if self._is_certain(last) else _Outcome.ASSUMED
+
     def _judge_revision(self, key: bytes, expected: int) -> _Outcome:
         """Decide whether a key had the expected revision (0: absent), and learn the revision of its last write."""
+        if not 0 <= expected < _MAX_REVISION:
+            return _Outcome.FAILED
         last, self._floor = self._last.get(key), max(self._floor, expected)
         if not last:
             return _Outcome.ASSUMED
-        is_certain = self._outcomes[last.step] == _Outcome.SUCCEEDED
+        is_certain = self._is_certain(last)
         if not expected:
-            return _Outcome.FAILED if last.exists else _Outcome.SUCCEEDED
+            if last.exists and (is_certain or not last.expected):  # after a creation, the key exists either way
+                return _Outcome.FAILED
+            return _Outcome.SUCCEEDED if is_certain else _Outcome.ASSUMED
         if last.exists and expected > last.floor:
             if is_certain:
                 self._revisions[last.step] = expected
             return _Outcome.SUCCEEDED
-        if is_certain or expected == last.expected:
+        if is_certain or expected <= last.expected:
             return _Outcome.FAILED
-        self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write
+        if last.expected:  # after a creation, this may instead be a stale request for an earlier object of that name
+            self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write
         return _Outcome.ASSUMED
 
     def _single_key_writes(self, write: Put | DeleteRange) -> list[Put | DeleteRange]:
@@ -226,7 +252,11 @@ class WriteInference:
 
     def finish(self) -> InferredLog:
         """Assign the revisions, and return the writes."""
-        is_exact = _number_steps(self._outcomes, self._revisions)
+        is_exact = bytearray()
+        for start, end in pairwise((0, *self._gaps, len(self._outcomes))):  # no count holds across a gap
+            outcomes, revisions = self._outcomes[start:end], self._revisions[start:end]
+            is_exact += _number_steps(outcomes, revisions)
+            self._outcomes[start:end], self._revisions[start:end] = outcomes, revisions
         values = self.scratch.view()
 
         def writes() -> Iterator[LoggedWrite]:
@@ -236,8 +266,7 @@ class WriteInference:
                     time_s = self._clock.time_at(step) or self._clock.first_time_s
                     yield LoggedWrite(key, self._revisions[step], bool(is_exact[step]), value, is_creation, time_s)
 
-        steps = len(self._revisions)
-        first, last = (self._revisions[0], self._revisions[-1]) if steps else (0, 0)
+        first, last = next(filter(None, self._revisions), 0), max(self._revisions, default=0)
         return InferredLog(writes, first, last, self._clock.by_revision(self._revisions))
 
 
@@ -273,8 +302,8 @@ def _number_steps(outcomes: bytearray, revisions: array[int]) -> bytearray:
     is_exact[known[-1]] = True
     for step in range(known[-1] + 1, len(outcomes)):
         revisions[step] = revisions[step - 1] + (outcomes[step] != _Outcome.FAILED)
-        is_exact[step] = is_exact[step - 1] and (step - 1 == known[-1] or outcomes[step - 1] != _Outcome.ASSUMED)
+        is_exact[step] = is_exact[step - 1] and outcomes[step] != _Outcome.ASSUMED
     for step in reversed(range(known[0])):
         revisions[step] = max(1, revisions[step + 1] - (outcomes[step + 1] != _Outcome.FAILED))
-        is_exact[step] = is_exact[step + 1] and outcomes[step + 1] != _Outcome.ASSUMED
+        is_exact[step] = is_exact[step + 1] and outcomes[step] != _Outcome.ASSUMED
     return is_exact

@@ -20,6 +20,14 @@ class ForeignWalError(ValueError):
     """This copy of the WAL does not continue the sequence: it is from another cluster or history, or it has a gap."""
 
 
+class GapError(ForeignWalError):
+    """This copy lacks the next entries, up to ``last_missing``. It can continue once another copy has supplied them."""
+
+    def __init__(self, first_missing: int, last_missing: int) -> None:
+        super().__init__(f"it has a gap: the entries {first_missing} to {last_missing} are missing")
+        self.last_missing = last_missing
+
+
 class InexactError(ValueError):
     """No copy can continue the sequence, because the next entry's effect is uncertain or contradicts the state."""
 
@@ -46,9 +54,9 @@ class EntryConsumer(Protocol):
 
 
 def require_no_gap(last_index: int, entry: RaftEntry) -> None:
-    """Raise ``ForeignWalError`` if entries are missing between the last one and this one."""
+    """Raise ``GapError`` if entries are missing between the last one and this one."""
     if entry.raft_index > last_index + 1:
-        raise ForeignWalError(f"it has a gap: the entries {last_index + 1} to {entry.raft_index - 1} are missing")
+        raise GapError(last_index + 1, entry.raft_index - 1)
 
 
 class WalSequence:
@@ -64,6 +72,7 @@ class WalSequence:
         self.used: list[WalSource] = []
         self.problems: dict[WalSource, str] = {}
         self._last_read: dict[WalSource, Segment] = {}
+        self._gap_ends: dict[WalSource, int] = {}
         self._source: WalSource | None = None
         self._segments: list[Segment] = []
         self._reader = WalReader()
@@ -73,6 +82,7 @@ class WalSequence:
     def next_segment(self) -> tuple[WalSource, Segment] | None:
         """Return the segment to fetch next, or None if the sequence has ended."""
         if not self._segments and not self._inexact:
+            self._reopen_after_gaps()
             candidates = sorted(self._sources, key=lambda source: not self._may_belong(source))
             self._source = next((source for source in candidates if self._can_continue(source)), None)
             self._segments = list(self._source.segments_from(self._consumer.index)) if self._source else []
@@ -93,6 +103,8 @@ class WalSequence:
         except InexactError as error:
             self._inexact, self._segments = str(error), []
         except ForeignWalError as error:
+            if isinstance(error, GapError):
+                self._gap_ends[source] = error.last_missing
             self.fail(str(error))
         except (WalError, WireError) as error:
             self.fail(f"{self._segments[0].file}: {error}")
@@ -125,6 +137,12 @@ class WalSequence:
             return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
         return self.obstacle
 
+    def _reopen_after_gaps(self) -> None:
+        """Let the copies whose gaps have been filled continue, even within the segment that has the gap."""
+        for source, last_missing in list(self._gap_ends.items()):
+            if last_missing <= self._consumer.index:
+                del self._gap_ends[source], self._last_read[source], self.problems[source]
+
     def _may_belong(self, source: WalSource) -> bool:
         return source.owner is None or self._consumer.accepts(source.owner)
 
@@ -146,7 +164,13 @@ class WalSequence:
         is_related = (
             self._may_belong(source) if self._finished.kind is SourceKind.ARCHIVE else source.is_peer_of(self._finished)
         )
-        return is_related and source.end is not None and source.end > self._end
+        if source.end is None:  # its last segment is new or damaged, but its name shows how far the others go
+            return (
+                is_related
+                and source.kind is not SourceKind.ARCHIVE
+                and source.segments[-1].first_index > self._end[1] + 1
+            )
+        return is_related and source.end > self._end
 
     def _require_owner(self, content: memoryview) -> WalOwner:
         owner = read_owner(content[:256].tobytes())

@@ -50,6 +50,9 @@ def find_revision(snapshot: ParsedSnapshot, log: InferredLog | None, points: Seq
                 "ends with the present" if revision > last else "begins with the WAL; a backup may reach further back"
             )
             raise outside_window_error(f"revision {revision}", limit, min(max(revision, first), last))
+        if log and log.last_revision < revision < compacted:
+            limit = f"lacks the revisions from the end of this WAL to {compacted}"
+            raise outside_window_error(f"revision {revision}", limit, log.last_revision)
         revisions.append(revision)
     return min(revisions)
 

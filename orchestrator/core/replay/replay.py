@@ -215,8 +215,6 @@ class Replay:
         if entry.kind == CONF_CHANGE:
             self._change_membership(entry)
             return
-        if entry.kind != NORMAL:
-            raise UnsupportedError(f"an entry of an unknown type ({entry.kind})")
         request = decode_request(entry.data)
         if request is None:
             return

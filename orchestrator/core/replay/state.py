@@ -129,9 +129,9 @@ def snapshot_buckets(replay: Replay, position: ReplayPosition) -> dict[bytes, It
             case LeaseRevoke(lease):
                 buckets[b"lease"].pop(_int64(lease), None)
             case AlarmChange(True, member, alarm):
-                buckets[b"alarm"][wire.encode((1, member), (2, alarm))] = b""
+                buckets[b"alarm"][_alarm_key(member, alarm)] = b""
             case AlarmChange(False, member, alarm):
-                buckets[b"alarm"].pop(wire.encode((1, member), (2, alarm)), None)
+                buckets[b"alarm"].pop(_alarm_key(member, alarm), None)
     meta, compacted = buckets[b"meta"], compactions(replay, position.raft_index)[-1]
     meta[b"consistent_index"] = _int64(position.raft_index)
     if b"term" in meta and (terms := [term for index, term in replay.terms if index <= position.raft_index]):
@@ -143,6 +143,11 @@ def snapshot_buckets(replay: Replay, position: ReplayPosition) -> dict[bytes, It
     return {keyspace.BUCKET: map(split_entry, entries)} | {
         name: sorted(bucket.items()) for name, bucket in buckets.items()
     }
+
+
+def _alarm_key(member: int, alarm: int) -> bytes:
+    """Return etcd's AlarmMember, which omits a member id of 0."""
+    return wire.encode((1, member), (2, alarm)) if member else wire.encode((2, alarm))
 
 
 def _int64(number: int) -> bytes:

@@ -13,6 +13,7 @@ from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc, pluralize, printable
 from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.api_groups import NOT_SERVED
 from orchestrator.kubernetes.registry import ObjectKey
 
 
@@ -64,7 +65,6 @@ def changes_document(
     options: Sequence[str],
 ) -> ChangesDocument:
     """Build the document. ``options`` are those that `recover` needs to find the same cluster and WAL."""
-    latest = {change.key: change for change in changes if change.is_deletion}
     entries = tuple(
         ChangeEntry(
             revision=change.revision or None,
@@ -73,7 +73,7 @@ def changes_document(
             verb=change.verb,
             **change.key._asdict(),
             objects=len(change.contents),
-            undo=_undo_command(change, options, is_latest=latest[change.key] is change) if change.is_deletion else "",
+            undo=_undo_command(change, options),
         )
         for change in changes
     )
@@ -92,13 +92,16 @@ def _utc(time_s: float | None) -> str | None:
     return None if time_s is None else format_utc(time_s)
 
 
-def _undo_command(change: ObjectChange, options: Sequence[str], *, is_latest: bool) -> str:
+def _undo_command(change: ObjectChange, options: Sequence[str]) -> str:
+    """Return the command that undoes a deletion; empty for other changes, and if no point can name the deletion."""
+    if not change.is_deletion or change.key.resource in NOT_SERVED or not (change.is_latest or change.revision):
+        return ""
     key, resource = change.key, kubectl_resource(change.key)
     if key.resource == NAMESPACES:
         resource, objects = "namespace", ["-n", key.name]
     else:
         objects = [f"{resource}/{key.name}", *(("-n", key.namespace) if key.namespace else ())]
-    point = BeforeDeletion(resource, key.name) if is_latest else change.revision - 1
+    point = BeforeDeletion(resource, key.name) if change.is_latest else change.revision - 1
     return shlex.join(("orchestrator", "recover", *options, *objects, "--at", str(point)))
 
 
