@@ -50,6 +50,7 @@ def changes(
         wanted = ChangeFilter(resource, name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
         recover_options = ["-i", str(inventory)] if inventory else []
         recover_options += [word for directory in wal or () for word in ("--wal", str(directory))]
+        recover_options += ["--identity", str(identity)] if identity else []
         if wal:
             with make_reporter(quiet=quiet) as reporter:
                 document = await find_changes(await open_wal(wal, reporter, None), wanted, recover_options)

@@ -64,6 +64,8 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
             inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
             sequence = await wal.read(inference, sources)
             if sequence.used and (allows_gaps or not sequence.obstacle):
+                if not (inference.has_gap or sequence.obstacle):  # a member that joined late only begins later
+                    gap = ""
                 used = tuple(dict.fromkeys(map(str, sequence.used)))
                 yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)
                 return
