@@ -42,16 +42,26 @@ PARSER_PACKAGES = (
     "core/runs",
     "core/backups",
     "core/rehearsal",
+    "core/replay",
     "core/transfer",
     "core/cost",
     "distros",
 )
 
 
-FILES = ("etcd/members.py", "etcd/ids.py", "kubernetes/nodes.py", "etcd/versions.py", "etcd/wal.py")
+FILES = (
+    "etcd/members.py",
+    "etcd/ids.py",
+    "kubernetes/nodes.py",
+    "etcd/versions.py",
+    "etcd/wal.py",
+    "etcd/wal_reader.py",
+    "etcd/requests.py",
+    "kubernetes/deletion.py",
+)
 
 
-OPERATOR_INPUT_PARSERS = {"parse_location", "parse_destination", "parse_period", "parse_selector"}
+OPERATOR_INPUT_PARSERS = {"parse_location", "parse_destination", "parse_period", "parse_point", "parse_selector"}
 """These functions parse the operator's input, not host output."""
 
 
@@ -151,7 +161,8 @@ def parsers() -> dict[str, Parser]:
         for name, module in modules().items()
         for function in vars(module).values()
         if inspect.isfunction(function) and function.__module__ == module.__name__
-        if function.__name__.startswith(("parse_", "read_")) and function.__name__ not in OPERATOR_INPUT_PARSERS
+        if function.__name__.startswith(("parse_", "read_", "decode_", "is_being_deleted"))
+        and function.__name__ not in OPERATOR_INPUT_PARSERS
     }
 
 

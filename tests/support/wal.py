@@ -3,6 +3,7 @@
 import io
 from datetime import datetime
 
+from orchestrator.core.replay.inference import WriteInference
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import SourceKind, WalSource, list_segments
@@ -10,7 +11,7 @@ from orchestrator.etcd import wal, wire
 from orchestrator.etcd.bbolt_writer import DatabaseWriter
 from orchestrator.etcd.history import KeyVersion, revision_key
 from orchestrator.etcd.snapshot import read_snapshot
-from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, read_last_position, read_owner
+from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner, read_last_position, read_owner
 
 CLUSTER, BASE_INDEX, TERM = 0xC1, 10, 2
 """The cluster of ``base_snapshot``, whose members have the ids 1 to 3, and its Raft position."""
@@ -137,3 +138,97 @@ def replay_requests(base, requests):
     replay = Replay(base, MemoryScratch())
     (segment,) = encode_segments(committed(numbered([b"", *requests], BASE_INDEX)))
     return replay, read_copies(replay, {"wal": {segment_name(): segment}})[0]
+
+
+def wal_files(*record_lists, **owner):
+    """Return {file: content} for consecutive segments, each named for the entry that follows the previous one."""
+    files, first_index = {}, 0
+    for sequence, segment in enumerate(encode_segments(*record_lists, **owner)):
+        files[segment_name(sequence, first_index)] = segment
+        indexes = [wire.integer(memoryview(data), 3) for kind, data in record_lists[sequence] if kind == wal.ENTRY]
+        first_index = indexes[-1] + 1 if indexes else first_index
+    return files
+
+
+def grant(lease, ttl_s=60):
+    return wire.encode((8, wire.encode((1, ttl_s), (2, lease))))
+
+
+def revoke(lease):
+    return wire.encode((9, wire.encode((1, lease))))
+
+
+def compact(revision):
+    return wire.encode((7, wire.encode((1, revision))))
+
+
+def alarm(kind, *, is_raised=True, member=1):
+    return wire.encode((10, wire.encode((1, 1 if is_raised else 2), (2, member), (3, kind))))
+
+
+def infer(entries, *, allows_gaps=False):
+    """Return the writes that are inferred from these entries, for all keys."""
+    inference = WriteInference(MemoryScratch(), lambda _: True, entries[0].raft_index - 1, 3, allows_gaps)
+    for entry in entries:
+        inference.feed(entry, WalOwner("1", "c1"))
+    return inference.finish()
+
+
+class ApiServer:
+    """Records the requests of an API server that starts with these objects. Each method returns the new revision."""
+
+    def __init__(self, values=()):
+        self.values, self.requests, self.revision = list(values), [], len(values) + 1
+        self._revisions = {key: revision for revision, (key, _) in enumerate(values, 2)}
+
+    def write(self, path, value):
+        """Create, update or, without a value, delete the object below `/registry/`."""
+        key = f"/registry/{path}".encode()
+        self.requests.append(kubernetes_write(key, value, self._revisions.get(key, 0)))
+        self.revision += 1
+        self._revisions[key] = 0 if value is None else self.revision
+        return self.revision
+
+    def save(self, path, content=b"", *, is_marked=False):
+        return self.write(path, sample_object(path, content, is_marked=is_marked))
+
+    def delete(self, path):
+        return self.write(path, None)
+
+    def renew(self, seconds, name="kube-scheduler"):
+        """Renew a Lease this long after ``START_S``."""
+        return self.write(f"leases/kube-system/{name}", stored_lease(name.encode(), START_S + seconds))
+
+    def replay(self):
+        replay, sequence = replay_requests(base_snapshot(self.values), self.requests)
+        assert sequence.obstacle == ""
+        return replay
+
+    def infer(self):
+        return infer(numbered(self.requests))
+
+
+def sample_object(path, content=b"", *, is_marked=False):
+    """Return the Namespace, or else the ConfigMap with this content, that is stored below `/registry/`."""
+    kind = b"Namespace" if path.startswith("namespaces/") else b"ConfigMap"
+    data = wire.encode((2, wire.encode((1, b"content"), (2, content)))) if content else b""
+    return stored_object(kind, path.rpartition("/")[2].encode(), is_marked=is_marked, body=data)
+
+
+def deleted_shop():
+    """Return an API server on which the namespace `shop` is deleted. The base has the revisions up to 4."""
+    paths = ("namespaces/kube-system", "namespaces/shop", "configmaps/shop/old")
+    server = ApiServer([(f"/registry/{path}".encode(), sample_object(path)) for path in paths])
+    server.renew(0)  # revision 5
+    server.renew(2)
+    server.save("configmaps/shop/prices", b"cheap")  # 7
+    server.renew(60)
+    server.save("configmaps/shop/prices", b"expensive")  # 9
+    server.renew(120)
+    server.save("namespaces/shop", is_marked=True)  # 11
+    server.delete("configmaps/shop/old")
+    server.delete("configmaps/shop/prices")
+    server.delete("namespaces/shop")  # 14
+    server.renew(180)
+    server.renew(182)  # 16
+    return server

@@ -1,0 +1,164 @@
+"""`changes`, `snapshot replay` and `--at`, as an operator uses them on files."""
+
+import gzip
+import hashlib
+import json
+import os
+import re
+import shlex
+import stat
+import subprocess
+import sys
+from pathlib import Path
+
+import jsonschema
+import pytest
+
+from orchestrator.adapters.replay import segments
+from orchestrator.adapters.stores.age import encrypt_bytes, read_recipients
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.etcd.wal import WalError
+from tests.support.age_keys import make_age_key
+from tests.support.wal import BASE_INDEX, base_buckets, committed, deleted_shop, numbered, snapshot_bytes, wal_files
+
+ENTRIES = numbered([b""] * BASE_INDEX + deleted_shop().requests, 1)
+FILES = wal_files(committed(ENTRIES[:14]), committed(ENTRIES[14:]))
+REFUSED, USAGE = 3, 64
+REPLAY = "snapshot replay base.db --to out.db"
+
+
+def write_files(directory, files):
+    Path(directory).mkdir(parents=True)
+    for name, content in files.items():
+        Path(directory, name).write_bytes(content)
+
+
+@pytest.fixture(autouse=True)
+def _files(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    database = snapshot_bytes(base_buckets(deleted_shop().values))
+    Path("base.db").write_bytes(database + hashlib.sha256(database).digest())
+    write_files("etcd data/member/wal", {name: content + bytes(4096) for name, content in FILES.items()})
+    write_files("wal", FILES)
+
+
+def run(line, code=0):
+    """Run a command line without any etcd on the PATH, two hours east of UTC."""
+    argv = [sys.executable, "-m", "orchestrator", *shlex.split(line)]
+    environment = os.environ | {"TZ": "EET-2", "PATH": "", "COLUMNS": "200"}
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60, env=environment)
+    assert result.returncode == code, result.stderr
+    return result
+
+
+def printed_command(label, text):
+    (line,) = re.findall(rf"^ *{label} +orchestrator (.*)$", text, re.MULTILINE)
+    return line
+
+
+def document(line):
+    printed = json.loads(run(f"{line} --json").stdout)
+    jsonschema.validate(printed, json.loads(run(f"schema {printed['kind']}").stdout))
+    return printed
+
+
+def test_changes_lists_a_namespaces_deletion_with_a_point_that_undoes_it():
+    out = run("changes --wal 'etcd data'").stdout
+    assert re.search(r"11 +2030-01-31T14:02:00Z +deleted +namespaces shop, with 2 objects", out)
+    assert "2030-01-31T14:00:00Z to 2030-01-31T14:03:02Z; revision 5 to 16" in out
+    assert "kube-scheduler" not in out
+    undo = printed_command("to undo", out)
+    assert undo == "recover --wal 'etcd data' -n shop --at before:namespace/shop"
+    listing = run(undo.replace("recover", "snapshot ls base.db configmaps"))
+    assert "old" in listing.stdout
+    assert "prices" in listing.stdout
+    assert "revision 10, about 2030-01-31T14:02:00Z" in listing.stderr
+
+
+def test_changes_as_json():
+    (change,) = document("changes cm/prices -n shop --deleted --wal wal")["changes"]
+    assert (change["revision"], change["is_exact"], change["verb"]) == (13, True, "deleted")
+
+
+@pytest.mark.parametrize(("entries", "has_gap"), [(ENTRIES[10:], False), (ENTRIES[:14] + ENTRIES[15:], True)])
+def test_changes_notes_a_hole_but_not_a_member_that_joined_late(entries, has_gap):
+    write_files("other", wal_files(committed(entries)))
+    printed = json.loads(run("changes --wal other --deleted --json").stdout)
+    assert [change["name"] for change in printed["changes"]] == ["shop"]
+    assert ["it has a gap" in note for note in printed["notes"]] == [True] * has_gap
+
+
+def test_replay_to_a_local_time_writes_a_private_snapshot():
+    result = run(f"{REPLAY} --wal 'etcd data' --at '2030-01-31 16:01:59'")
+    assert "2030-01-31 16:01:59 EET (2030-01-31T14:01:59Z)" in result.stdout
+    assert "no real etcd has confirmed" in result.stderr
+    assert stat.S_IMODE(Path("out.db").stat().st_mode) == 0o600
+    assert "content: cheap" in run("snapshot get out.db cm/prices -n shop").stdout
+
+
+def test_get_before_a_deletion():
+    assert "content: expensive" in run("snapshot get base.db cm/prices -n shop --wal wal --at before:cm/prices").stdout
+
+
+def test_compressed_and_encrypted_segments():
+    identity, recipient = make_age_key(Path("key"))
+    (first, first_content), (second, second_content) = FILES.items()
+    write_files("backups/wal/m1", {f"{first}.gz": gzip.compress(first_content)})
+    encrypt_bytes(gzip.compress(second_content), Path(f"backups/wal/m1/{second}.gz.age"), read_recipients([recipient]))
+    assert "--identity FILE" in run(f"{REPLAY} --wal backups --at end", USAGE).stderr
+    replay = document(f"{REPLAY} --wal backups --at end --identity {identity}")["replay"]
+    assert (replay["revision"], open_snapshot(Path("out.db")).facts.revision) == (16, 16)
+    assert replay["end_note"].startswith("the archive ends here")
+    assert "--identity key" in printed_command("to undo", run("changes --wal backups --identity key").stdout)
+
+
+def test_damaged_or_oversized_segment_is_a_wal_error(monkeypatch):
+    identity, recipient = make_age_key(Path("key"))
+    monkeypatch.setenv(segments.IDENTITY_FILE_VARIABLE, str(identity))
+    encrypt_bytes(bytes(2000), Path("segment"), read_recipients([recipient]))
+    with pytest.raises(WalError, match="damaged"):
+        segments.unpack_segment(Path("segment").read_bytes()[:-1], "0.wal.age")
+    monkeypatch.setattr(segments, "MAX_SEGMENT_BYTES", 1000)
+    for stored in (segments.read_segment_file(Path("segment")), gzip.compress(bytes(2000))):
+        with pytest.raises(WalError, match="more than"):
+            segments.unpack_segment(stored, "0.wal")
+
+
+def test_existing_target_is_kept():
+    Path("out.db").write_text("precious")
+    assert "already exists" in run(f"{REPLAY} --wal wal --at end", USAGE).stderr
+    assert Path("out.db").read_text() == "precious"
+
+
+@pytest.mark.parametrize(
+    ("point", "code", "message"),
+    [("teatime", USAGE, "invalid point"), ("before:ns/other", REFUSED, "no deletion matches")],
+)
+def test_bad_point(point, code, message):
+    assert message in run(f"{REPLAY} --wal wal --at {point}", code).stderr
+    assert not list(Path().glob("out.db*"))
+
+
+@pytest.mark.parametrize(
+    ("options", "nearest"),
+    [("--wal 'etcd data' --at=99", 16), ("--at '2030-01-31 09:00' --wal wal", 4), ("--wal damaged --at end", 8)],
+)
+def test_refusal_prints_a_command_for_the_nearest_point(options, nearest):
+    write_files("damaged", {name: content.replace(b"expensive", b"Expensive") for name, content in FILES.items()})
+    refused = run(f"{REPLAY} {options}", REFUSED)
+    assert not list(Path().glob("out.db*"))
+    run(printed_command("next:", refused.stderr))
+    assert open_snapshot(Path("out.db")).facts.revision == nearest
+
+
+def test_wal_without_at_prints_a_command_that_works():
+    refused = run("snapshot ls base.db namespaces --wal wal", USAGE)
+    names = run(printed_command("next:", refused.stderr)).stdout
+    assert "kube-system" in names
+    assert "shop" not in names
+
+
+def test_directory_without_segments_prints_a_command_that_works():
+    Path("no wal").mkdir()
+    (line,) = re.findall(r"^next: (.*)$", run("changes --wal 'no wal'", USAGE).stderr, re.MULTILINE)
+    subprocess.run(shlex.split(line), check=True, capture_output=True)

@@ -1,0 +1,73 @@
+"""Without a backup, objects come from a fresh snapshot's history and from the WAL."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
+from orchestrator.core.replay.reconstruction import LOST_VALUE, find_revision, state_entries
+from orchestrator.core.replay.state import ReplayPosition, snapshot_buckets
+from orchestrator.errors import RefusedError, suggest_point
+from orchestrator.etcd.history import decode_version
+from tests.support.wal import compact, deleted_shop, infer, numbered, open_buckets, sample_object
+
+SHOP = BeforeDeletion("namespace", "shop")
+AT_1401 = AtTime(datetime(2030, 1, 31, 14, 1, 30, tzinfo=UTC))
+BEFORE = {
+    "namespaces/kube-system": sample_object("namespaces/kube-system"),
+    "namespaces/shop": sample_object("namespaces/shop"),
+    "configmaps/shop/old": sample_object("configmaps/shop/old"),
+    "configmaps/shop/prices": sample_object("configmaps/shop/prices", b"expensive"),
+}
+
+
+def present(compacted):
+    server = deleted_shop()
+    server.requests.append(compact(compacted))
+    replay = server.replay()
+    return open_buckets(snapshot_buckets(replay, ReplayPosition(replay.index, server.revision)))
+
+
+def objects(snapshot, log, *points):
+    revision = find_revision(snapshot, log, points, b"/registry/")
+    keys = open_buckets({b"key": state_entries(snapshot, log, revision), b"meta": ()}).keys
+    versions = (decode_version(keys.buffer[start:end]) for start, end in keys.live_offsets())
+    values = {version.key.decode().removeprefix("/registry/"): version.value for version in versions}
+    return {path: value for path, value in values.items() if not path.startswith("leases/")}
+
+
+@pytest.mark.parametrize("compacted", [5, 10])
+def test_history_alone_has_every_value(compacted):
+    assert objects(present(compacted), None, SHOP) == BEFORE
+
+
+@pytest.mark.parametrize("compacted", [11, 12, 14, 16])
+def test_history_alone_is_refused_once_the_deletion_has_begun_before_the_compaction(compacted):
+    with pytest.raises(RefusedError):
+        objects(present(compacted), None, SHOP)
+
+
+def test_wal_completes_the_history():
+    assert objects(present(11), deleted_shop().infer(), SHOP) == BEFORE
+
+
+@pytest.mark.parametrize("compacted", [12, 16])
+def test_value_from_before_the_wal_is_lost_but_named(compacted):
+    assert objects(present(compacted), deleted_shop().infer(), SHOP) == BEFORE | {"configmaps/shop/old": LOST_VALUE}
+
+
+@pytest.mark.parametrize(("compacted", "has_log"), [(5, False), (16, True)])
+def test_time_and_revision(compacted, has_log):
+    snapshot, log = present(compacted), deleted_shop().infer() if has_log else None
+    prices = "configmaps/shop/prices"
+    assert objects(snapshot, log, AT_1401, SHOP, AtEnd())[prices] == sample_object(prices, b"cheap")
+    assert prices not in objects(snapshot, log, AtRevision(6))
+    assert list(objects(snapshot, log, AtEnd())) == ["namespaces/kube-system"]
+
+
+@pytest.mark.parametrize(("revision", "requests", "nearest"), [(3, 12, 4), (17, 12, 16), (10, 4, 8)])
+def test_revision_outside_the_history_and_the_wal_is_refused(revision, requests, nearest):
+    log = infer(numbered(deleted_shop().requests[:requests]))
+    with pytest.raises(RefusedError, match="outside the recoverable window") as raised:
+        objects(present(16), log, AtRevision(revision))
+    assert raised.value.next_step == suggest_point(nearest)
