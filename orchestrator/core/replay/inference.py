@@ -206,7 +206,7 @@ class WriteInference:
             if is_certain:
                 self._revisions[last.step] = expected
             return _Outcome.SUCCEEDED
-        if is_certain or expected <= last.expected:
+        if expected <= last.expected or (is_certain and not last.expected):
             return _Outcome.FAILED
         if last.expected:  # after a creation, this may instead be a stale request for an earlier object of that name
             self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write

@@ -3,7 +3,7 @@
 import random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from orchestrator.core.replay.inference import WriteInference
@@ -110,6 +110,7 @@ def compare_with_state_machine(seed, start):
 
 @settings(max_examples=25)
 @given(st.integers(0, 1 << 32), st.integers(0, 60))
+@example(227, 44)  # a failed creation and a stale update, both before the first known revision
 def test_every_exact_revision_is_right(seed, start):
     compare_with_state_machine(seed, start)
 
