@@ -16,6 +16,9 @@ from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.api_groups import NOT_SERVED
 from orchestrator.kubernetes.registry import ObjectKey
 
+_USUALLY_OWNED = ("controllerrevisions", "endpoints", "endpointslices", "jobs", "pods", "replicasets")
+"""Controllers delete these all the time, and after their owner. Such a deletion is rarely the one to undo."""
+
 
 class ChangeEntry(Frozen):
     """One change of one object.
@@ -130,6 +133,7 @@ def change_summary_lines(document: ChangesDocument) -> tuple[tuple[str, str], ..
         lines.append(("changes", "none that match"))
     if deletions := [change for change in document.changes if change.undo]:
         namespaces = [change for change in deletions if change.resource == NAMESPACES]
-        lines.append(("to undo", (namespaces or deletions)[-1].undo))
+        causes = [change for change in deletions if change.resource not in _USUALLY_OWNED]
+        lines.append(("to undo", (namespaces or causes or deletions)[-1].undo))
         lines.append(("", "add --snapshot BACKUP to recover objects that were last written before the WAL begins"))
     return tuple((label, printable(text)) for label, text in lines)

@@ -82,3 +82,13 @@ def test_inexact_revision_is_marked_and_an_empty_list_says_so():
     server.save("secrets/other/new")
     assert change_rows(document_of(server.infer()))[-1][0] == "~17"
     assert ("changes", "none that match") in change_summary_lines(document_of(server.infer(), name="absent"))
+
+
+def test_summary_undoes_the_deployment_and_not_the_pods_that_followed_it():
+    server = ApiServer()
+    paths = ("deployments/shop/web", "replicasets/shop/web-1", "pods/shop/web-1-a")
+    for path in paths:
+        server.save(path)
+    for path in paths:
+        server.delete(path)
+    assert "deployments/web" in dict(change_summary_lines(document_of(server.infer())))["to undo"]
