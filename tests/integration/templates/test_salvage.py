@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 import pytest
@@ -29,7 +28,7 @@ def write_survivor_data(host: FakeHost, tools: Tools, *flags: str, flush: bool =
         for number in range(KEYS):
             snapshots.put(survivor, f"/registry/pods/{number}", b"x" * 100)
         if flush:
-            time.sleep(0.5)  # etcd commits to its database every 100 ms, and is killed at the end of this block
+            snapshots.call(survivor, "maintenance/hash", {})  # makes etcd commit, before it is killed
         return int(snapshots.call(survivor, "maintenance/status", {})["header"]["revision"])
 
 
