@@ -17,7 +17,7 @@ from orchestrator.errors import OrchestratorError, UsageError
 def schedule(
     inventory: options.Inventory,
     every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 15m, 6h or 1d.")] = "6h",
-    on: Annotated[int, typer.Option("--on", metavar="N", min=1, help="Masters that take backups.")] = 2,
+    on: Annotated[int, typer.Option("--on", metavar="N", min=1, help="How many masters take backups.")] = 2,
     keep: Annotated[
         int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
     ] = 28,
@@ -33,7 +33,7 @@ def schedule(
     ] = "",
     wal: Annotated[bool, typer.Option("--wal", help="Also archive the WAL, to recover any moment.")] = False,
     on_failure: Annotated[
-        str, typer.Option("--on-failure", metavar="UNIT", help="Unit on the masters to start if a backup fails.")
+        str, typer.Option("--on-failure", metavar="UNIT", help="systemd unit to start if a backup fails.")
     ] = "",
     remove: Annotated[
         bool, typer.Option("--remove", help="Remove the schedule from all masters; backups stay.")

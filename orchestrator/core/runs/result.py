@@ -77,7 +77,7 @@ class RunResult:
 
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.
-        failed_workers: The hosts on which the restart of the workers phase failed.
+        failed_workers: The workers that could not be restarted.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         next_step: The command to suggest if workers have failed.
         down: The components that are still down, by host.
