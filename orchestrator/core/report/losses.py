@@ -105,6 +105,11 @@ def format_loss_counts(cost: Cost) -> str:
     if not cost.compared_with:
         return printable(f"unknown: {cost.reason}")
     summary = summarize_losses(cost)
+    if not cost.one_history:  # only the names of the keys could be compared
+        return (
+            f"{pluralize(summary.created, 'object')} will be deleted and {summary.deleted:,} brought back; "
+            "how many will change is unknown"
+        )
     if not summary.created + summary.changed + summary.deleted:
         return "nothing was created, changed or deleted since"
     return (

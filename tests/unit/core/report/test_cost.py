@@ -96,6 +96,7 @@ def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
 def test_diverged_history_is_reported(printed: Printed) -> None:
     text = printed(print_plan, plan(COST.model_copy(update={"one_history": False})), width=200)
     assert "is not a later state of this snapshot" in text
+    assert "how many will change is unknown" in text
 
 
 def test_namespaces_are_in_json_but_not_in_saved_plan() -> None:
