@@ -49,6 +49,11 @@ class KeyVersion(NamedTuple):
 
     def encode(self) -> bytes:
         """Return the bytes that etcd stores, which omit empty fields."""
+        key, created, modified, version, value, lease = self
+        varint = wire.encode_varint
+        if key and created and modified and version and value and not lease:  # the usual case, twice as fast
+            numbers = varint(created), varint(modified), varint(version)
+            return b"\x0a%b%b\x10%b\x18%b\x20%b\x2a%b%b" % (varint(len(key)), key, *numbers, varint(len(value)), value)
         return wire.encode(*(field for field in enumerate(self, 1) if field[1]))  # type: ignore[arg-type]
 
 

@@ -157,10 +157,12 @@ class StateMachine:
             yield operation
 
     def _holds(self, condition: Compare) -> bool:
+        compare = _OPERATORS[condition.operator]
+        if condition.target is CompareTarget.MOD and not condition.range_end:  # a shortcut for Kubernetes' writes
+            return bool(compare(self.get(condition.key).mod_revision, condition.operand))
         states = [self.get(key) for key in self._keys_in(condition.key, condition.range_end)]
         if not states and condition.target is CompareTarget.VALUE:
             return False
-        compare = _OPERATORS[condition.operator]
         return all(compare(self._property(state, condition.target), condition.operand) for state in states or [_ABSENT])
 
     def _property(self, state: KeyState, target: CompareTarget) -> Any:

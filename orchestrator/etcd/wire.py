@@ -11,8 +11,10 @@ Value = int | memoryview
 
 VARINT, FIXED64, LENGTH_DELIMITED, FIXED32 = 0, 1, 2, 5
 _FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
+_HAS_VARINT = frozenset((VARINT, LENGTH_DELIMITED))
 _MAX_VARINT_BYTES = 10
 _UINT64 = 0xFFFF_FFFF_FFFF_FFFF
+_ONE_BYTE = tuple(bytes((number,)) for number in range(0x80))
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -28,15 +30,17 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
     """
     position, size = 0, len(message)
     while position < size:
-        # A replay decodes millions of fields, so the usual one-byte numbers are read without a call.
+        # A replay decodes millions of fields, so the usual short numbers are read without a call.
         if (tag := message[position]) < 0x80:
             position += 1
         else:
             tag, position = varint(message, position)
         number, wire_type = tag >> 3, tag & 7
-        if wire_type in (VARINT, LENGTH_DELIMITED):
+        if wire_type in _HAS_VARINT:
             if position < size and (length := message[position]) < 0x80:
                 position += 1
+            elif position + 1 < size and (high := message[position + 1]) < 0x80:
+                length, position = length & 0x7F | high << 7, position + 2
             else:
                 length, position = varint(message, position)
             if wire_type == VARINT:
@@ -101,6 +105,8 @@ def timestamp(message: memoryview, *, whole_seconds: bool = False) -> datetime:
 def encode_varint(number: int) -> bytes:
     """Encode a 64-bit number, which may be negative, in base 128."""
     number &= _UINT64
+    if number < 0x80:
+        return _ONE_BYTE[number]
     encoded = bytearray()
     while number > 0x7F:
         encoded.append(number & 0x7F | 0x80)
