@@ -55,7 +55,7 @@ class NotPossibleError(Exception):
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m tools.demo",
-        description="Start a small Kublr cluster on this machine, break its etcd, and restore it.",
+        description="Start a small Kublr cluster on this machine, break its etcd, restore it, and roll it forward.",
     )
     parser.add_argument("--folder", type=Path, default=DEFAULT_FOLDER, help="directory for all files (default: .demo)")
     parser.add_argument(

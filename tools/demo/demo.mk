@@ -1,4 +1,4 @@
-# make demo            run the whole scenario: a cluster starts, breaks, and is restored (Linux only)
+# make demo            run the whole scenario: a cluster starts, breaks, is restored and rolled forward (Linux only)
 # make demo DEMO=...   with options: --keep, --no-namespaces, --keys N, --folder FOLDER, --help
 # make demo-clean      remove everything that the demo left behind
 DEMO_FOLDER := .demo

@@ -1,4 +1,4 @@
-"""The demo's scenario: a working cluster loses its etcd and is restored.
+"""The demo's scenario: a working cluster loses its etcd, is restored, and is rolled forward.
 
     python -m tools.demo.story DIRECTORY KEYS [--no-namespaces] [--by-hand | --yourself | --newcomer] [--keep]
 
@@ -59,7 +59,7 @@ class DemoScenario:
         """Run all steps. Raises ScenarioError, NotUpError, MemberUnavailableError or asyncssh.Error on failure."""
         await self.bring_up()
         backed_up = await self.write_and_back_up()
-        await self.write_after_backup()
+        written_later = await self.write_after_backup()
         await self.damage()
         if arguments.yourself:
             await self.open_shell(YOURSELF_GREETING)
@@ -69,7 +69,13 @@ class DemoScenario:
             await asyncio.to_thread(newcomer.restore, self.cluster, self.snapshot)
         else:
             await self.restore(by_hand=arguments.by_hand)
-        await self.prove(backed_up)
+        await self.prove(backed_up, "as in the backup")
+        self.print_line(
+            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are "
+            "gone, as the plan announced."
+        )
+        if not (arguments.newcomer or arguments.by_hand):
+            await self.roll_forward(backed_up | written_later)
 
     async def bring_up(self) -> None:
         masters = len(self.cluster.masters)
@@ -109,14 +115,17 @@ class DemoScenario:
         self.print_line(f"         {display_path(self.snapshot)}: {self.snapshot.stat().st_size} bytes")
         return backed_up
 
-    async def write_after_backup(self) -> None:
+    async def write_after_backup(self) -> dict[str, bytes]:
+        """Write and return the keys that only a roll-forward brings back."""
         self.print_heading(
             f"After the backup: writing {WRITES_AFTER_BACKUP} more ConfigMaps, and changing "
             f"{WRITES_AFTER_BACKUP} of the first ones."
         )
         changed = {key: value + b" (changed)" for key, value in configmaps("before", WRITES_AFTER_BACKUP).items()}
         member = self.cluster.member(self.cluster.masters[0])
-        await asyncio.to_thread(member.put, configmaps("after", WRITES_AFTER_BACKUP) | changed)
+        written = configmaps("after", WRITES_AFTER_BACKUP) | changed
+        await asyncio.to_thread(member.put, written)
+        return written
 
     async def damage(self) -> None:
         survivor, *victims = self.cluster.masters
@@ -157,6 +166,17 @@ class DemoScenario:
             self.print_heading("The restore:")
             await self.orchestrator("restore", *arguments, "--confirm", NAME)
 
+    async def roll_forward(self, before_disaster: dict[str, bytes]) -> None:
+        """Restore the backup again, with the writes in the WAL that the first restore has kept."""
+        self.print_heading("The restore has kept etcd's old write-ahead log. A second one rolls forward with it:")
+        arguments = ["-i", display_path(self.cluster.inventory), "--snapshot", display_path(self.snapshot)]
+        arguments += ["--at", "end", "--override", "quorum-healthy", "--confirm", NAME]
+        await self.orchestrator("restore", *arguments, "--quiet")  # the first restore has shown the steps
+        await self.prove(before_disaster, "as before the disaster")
+        self.print_line(
+            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are back."
+        )
+
     async def orchestrator(self, *arguments: str) -> None:
         """Print and run an orchestrator command as the user would type it."""
         self.print_line(f"\n$ orchestrator {shlex.join(arguments)}\n")
@@ -177,21 +197,18 @@ class DemoScenario:
         inherited = {key: value for key, value in os.environ.items() if key != "SSH_AUTH_SOCK"}
         return {**inherited, **home, "PATH": path}
 
-    async def prove(self, backed_up: dict[str, bytes]) -> None:
+    async def prove(self, expected: dict[str, bytes], description: str) -> None:
+        """Check that every member stores exactly the expected ConfigMaps. Raises ScenarioError."""
         self.print_heading("A check without the orchestrator: what each member stores.")
         for host in self.cluster.masters:
             stored = await asyncio.to_thread(self.cluster.member(host).pairs, PREFIX)
-            matching = sum(stored.get(key) == value for key, value in backed_up.items())
-            extra = len(stored.keys() - backed_up.keys())
+            matching = sum(stored.get(key) == value for key, value in expected.items())
+            extra = len(stored.keys() - expected.keys())
             self.print_line(
-                f"         {host.name}: {matching} of {len(backed_up)} ConfigMaps as in the backup, {extra} others"
+                f"         {host.name}: {matching} of {len(expected)} ConfigMaps {description}, {extra} others"
             )
-            if stored != backed_up:
-                raise ScenarioError(f"{host.name} does not store what the backup contains")
-        self.print_line(
-            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are "
-            "gone, as the plan announced."
-        )
+            if stored != expected:
+                raise ScenarioError(f"the ConfigMaps on {host.name} are not {description}")
 
     def greeting_values(self) -> Mapping[str, object]:
         """Return the values for the placeholders in a shell's greeting."""

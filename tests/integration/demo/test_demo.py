@@ -80,6 +80,7 @@ def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) ->
         output, _ = process.communicate(timeout=5 * SCENARIO_S)
     assert process.returncode == 0, output
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
+    assert len(re.findall(r"master-\d: 700 of 700 ConfigMaps as before the disaster, 0 others", output)) == 3
     assert "in its own namespaces" not in output
     assert {path.name for path in directory.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
