@@ -14,7 +14,7 @@ Test (see tests/README.md):
   make test            check, shellcheck, the simulator and the integration tests; Linux, no root, no Docker
   make e2e             every distribution restored in containers; needs root, and says what it installs
 Try:
-  make demo            a small cluster on this machine, damaged and restored; no root, no Docker
+  make demo            a small cluster on this machine, damaged, restored and rolled forward; no root, no Docker
   make lab-up          Kublr with stand-ins, in Docker; lab-reset, lab-down
   make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest; real-down
 Soak, outside CI:
@@ -28,7 +28,7 @@ Soak, outside CI:
   make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -objects, -line, -stop, -memory
+  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -objects, -replay, -line, -stop, -memory
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS

@@ -8,12 +8,13 @@
 # make bench-memory    the laptop's memory for snapshots of 20 MB, 400 MB and 4 GB (temporarily needs 10 GB of disk)
 # make bench-snapshot  `snapshot inspect`, `verify`, `ls`, `get` against `etcdutl snapshot status` and `sha256sum`: time, memory
 # make bench-objects   `recover` of 5,000 objects against `kubectl create`; `snapshot diff` against `inspect` (5 minutes)
+# make bench-replay    `snapshot replay` of five WAL segments against a real etcd: time, memory (SCALE=0.02 is a quick try)
 # make bench-packed    a compressed backup against gunzip and zstd, a salvage against `etcdctl snapshot save`
 # make bench-fleet     facts from 200 SSH hosts: orchestrator, Ansible, pyinfra; time, CPU, memory (6 minutes)
 # make bench-verify    `fleet verify` of 60 small backups, against verifying them sequentially (a minute)
 # make bench-help      how long `orchestrator --help` takes
 # make bench-test      asserts that the laptop's memory is the same for snapshots of 27 MB and 433 MB
-BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-objects bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
+BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-objects bench-replay bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
 
 .PHONY: $(BENCHES) bench-test
 bench-outage bench-transfer: export LAB ?= bench
