@@ -39,6 +39,8 @@ _KUBERNETES_VALUES = (PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b'{"apiVer
 _ADD_VOTER, _REMOVE_MEMBER, _ADD_LEARNER = 0, 1, 3  # raftpb.ConfChangeType
 _MAX_FAILED_PUTS = 20
 """More conditional puts than this in a row do not all fail. See ``Replay._check_overlap``."""
+_MAX_SEARCHED_ENTRIES = 1000
+"""How many entries before the snapshot are searched for an update that expects a revision after it."""
 _MAX_STALE_REVISIONS = 100
 """How many older revisions of a key are searched for the one that a failed update expected."""
 
@@ -49,6 +51,8 @@ class _Overlap:
 
     has_last_put: bool = False
     puts: int = 0
+    has_later_update: bool = False
+    entries: int = 0
     is_checked: bool = False
 
 
@@ -170,6 +174,9 @@ class Replay:
 
     def _observe_overlap(self, entry: RaftEntry) -> None:
         last, overlap = self._last_in_base, self._overlap
+        overlap.entries += 1
+        if not self.last_entry and overlap.entries <= _MAX_SEARCHED_ENTRIES:
+            overlap.has_later_update |= self._is_later_update(_decode_or_none(entry))
         if self.last_entry or overlap.has_last_put or not last or not last.version or entry.kind != NORMAL:
             return
         overlap.has_last_put = last.key in entry.data and last.value in entry.data
@@ -181,6 +188,13 @@ class Replay:
                 overlap.puts += (
                     1 if request.lease or request.ignore_value or request.ignore_lease else _MAX_FAILED_PUTS + 1
                 )
+
+    def _is_later_update(self, request: Request | None) -> bool:
+        """Return whether a Kubernetes update expects a revision after the snapshot, so that it cannot precede it."""
+        match request:
+            case Txn([(_, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)]):
+                return expected > self.base.facts.revision and value.startswith(_KUBERNETES_VALUES)
+        return False
 
     def _check_overlap(self, entry: RaftEntry) -> None:
         """Check that a WAL is from the same history as the state. Raises ``ForeignWalError``.
@@ -196,7 +210,7 @@ class Replay:
             is_different = entry.term < (term or 0)
         expects_last_put = last and last.version and last.mod_revision == facts.revision and not facts.alarms
         lacks_last_put = expects_last_put and overlap.puts > _MAX_FAILED_PUTS and not overlap.has_last_put
-        if is_different or lacks_last_put:
+        if is_different or lacks_last_put or overlap.has_later_update:
             raise ForeignWalError("it is from before or after a restore: its entries do not lead to the snapshot")
         overlap.is_checked = True
 
