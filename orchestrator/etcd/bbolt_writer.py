@@ -13,12 +13,12 @@ from orchestrator.etcd.bbolt import BRANCH, BUCKET, LEAF, PAGE_HEADER, Bucket
 Pair = tuple[bytes | memoryview, bytes | memoryview]
 """The key and the value of one entry."""
 _BRANCH_KEYS = 64
-"""The number of children of a branch page. That many revisions, with their headers, fit into a page of 4 KiB."""
+"""The most children that a branch page gets. That many revision keys, with their headers, fit into a page of 4 KiB."""
 _MAX_LEAF_ENTRIES = 0xFFFE  # a page header counts its elements in 16 bits
 
 
 class DatabaseWriter:
-    """Appends buckets to a file that has ``pages`` pages already, starting with its two meta pages."""
+    """Appends buckets to a file. ``pages`` is the number of pages already in the file, including the two meta pages."""
 
     def __init__(self, write: Callable[[bytes], object], page_size: int, pages: int = 2) -> None:
         self._write, self._page_size, self._pages = write, page_size, pages
@@ -44,7 +44,8 @@ class DatabaseWriter:
         """Write leaves and the branches above them, and return the id of the root page."""
         level = [self._write_leaf(leaf, flags) for leaf in self._split_into_leaves(entries)]
         while len(level) > 1:
-            branches = -(-len(level) // _BRANCH_KEYS)  # equal shares, because bbolt needs two children in each
+            # Spread the children evenly, because bbolt needs at least two in each branch.
+            branches = -(-len(level) // _BRANCH_KEYS)
             shares = (level[len(level) * n // branches : len(level) * (n + 1) // branches] for n in range(branches))
             level = [self._write_branch(children) for children in shares]
         return level[0][1]

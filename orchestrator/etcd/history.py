@@ -1,7 +1,7 @@
 """The revisions of a snapshot, followed by those that a replay of the WAL has added.
 
 New revisions are appended to a scratch file, so memory does not grow with the WAL. Each record there points to the
-previous revision of its key, which lets the state at any earlier revision be recovered from the final one.
+previous revision of its key, so the state at any earlier revision can be derived from the final state.
 
 A *position* identifies one revision of one key, and positions ascend with revisions. A snapshot's entries have their
 ordinals as positions. The records in the scratch file follow them, numbered by byte offset.
@@ -93,31 +93,31 @@ class History:
 
     def __init__(self, base: ParsedSnapshot, scratch: ScratchFile) -> None:
         self._base, self._scratch = base, scratch
-        self._first = self._next = base.keys.entries
+        self._first_scratch_position = self._end_position = base.keys.entries
         self._records = 0
         self._bookmarked_revisions, self._bookmarked_positions = array("Q"), array("Q")
 
     def append(self, entry: bytes, raft_index: int, previous: int) -> int:
-        """Add the newest entry, and return its position. ``previous`` is that of the revision that it replaces."""
-        position = self._next
+        """Add the newest entry, and return its position. ``previous`` is the position of the revision it replaces."""
+        position = self._end_position
         if self._records % _RECORDS_PER_BOOKMARK == 0:
             self._bookmarked_revisions.append(main_revision(entry))
             self._bookmarked_positions.append(position)
         self._scratch.write(_RECORD.pack(raft_index, previous, len(entry)) + entry)
         self._records += 1
-        self._next += _RECORD.size + len(entry)
+        self._end_position += _RECORD.size + len(entry)
         return position
 
     def entries_at(self, positions: Iterable[int]) -> Iterator[memoryview]:
         """Yield the entries at these positions."""
         keys, view = self._base.keys, None
         for position in positions:
-            if position < self._first:
+            if position < self._first_scratch_position:
                 yield keys.buffer[keys.starts[position] : keys.ends[position]]
             else:
                 view = view or self._scratch.view()
-                start = position - self._first + _RECORD.size
-                yield view[start : start + _RECORD.unpack_from(view, position - self._first)[2]]
+                start = position - self._first_scratch_position + _RECORD.size
+                yield view[start : start + _RECORD.unpack_from(view, position - self._first_scratch_position)[2]]
 
     def version_at(self, position: int) -> KeyVersion:
         """Return the decoded entry at a position."""
@@ -125,13 +125,17 @@ class History:
 
     def previous(self, position: int) -> int:
         """Return the position of the revision that this one replaced; ``NO_POSITION`` if it is not known."""
-        if position < self._first:
+        if position < self._first_scratch_position:
             return NO_POSITION
-        return int(_RECORD.unpack_from(self._scratch.view(), position - self._first)[1])
+        return int(_RECORD.unpack_from(self._scratch.view(), position - self._first_scratch_position)[1])
 
     def raft_index(self, revision: int) -> int:
         """Return the index of the Raft entry that made a replayed revision."""
-        return int(_RECORD.unpack_from(self._scratch.view(), self.position_after(revision - 1) - self._first)[0])
+        return int(
+            _RECORD.unpack_from(self._scratch.view(), self.position_after(revision - 1) - self._first_scratch_position)[
+                0
+            ]
+        )
 
     def position_after(self, revision: int) -> int:
         """Return the position of the first entry with a higher revision, or the end of the history."""
@@ -139,20 +143,22 @@ class History:
         if revision < keys.last_revision:
             return bisect_right(keys.starts, revision, key=lambda start: main_revision(keys.buffer[start : start + 8]))
         bookmark = bisect_right(self._bookmarked_revisions, revision)
-        records = self._read_records(self._bookmarked_positions[bookmark - 1] if bookmark else self._first)
-        return next((position for position, _, entry in records if main_revision(entry) > revision), self._next)
+        records = self._read_records(
+            self._bookmarked_positions[bookmark - 1] if bookmark else self._first_scratch_position
+        )
+        return next((position for position, _, entry in records if main_revision(entry) > revision), self._end_position)
 
     def entries_between(self, after_revision: int, last_revision: int) -> Iterator[memoryview]:
-        """Yield all entries with a revision above the first argument, up to and including the second."""
+        """Yield all entries with a revision above ``after_revision``, up to and including ``last_revision``."""
         start, end = self.position_after(after_revision), self.position_after(last_revision)
-        yield from self.entries_at(range(start, min(end, self._first)))
-        for position, _, entry in self._read_records(max(start, self._first)):
+        yield from self.entries_at(range(start, min(end, self._first_scratch_position)))
+        for position, _, entry in self._read_records(max(start, self._first_scratch_position)):
             if position >= end:
                 return
             yield entry
 
     def live_positions(self, revision: int, final_positions: Iterable[int]) -> list[int]:
-        """Return the sorted positions of the keys that exist at a revision, given those that exist at the end."""
+        """Return the sorted positions of the keys that exist at a revision, derived from those of the final state."""
         if revision < self._base.keys.last_revision:
             return list(keyspace.scan_keyspace(self._base.database, revision).live_ordinals())
         end = self.position_after(revision)
@@ -163,8 +169,8 @@ class History:
     def _read_records(self, position: int) -> Iterator[tuple[int, int, memoryview]]:
         """Yield the position, the previous position and the entry of each scratch record from ``position`` on."""
         view = self._scratch.view()
-        while position < self._next:
-            _, previous, length = _RECORD.unpack_from(view, position - self._first)
-            start = position - self._first + _RECORD.size
+        while position < self._end_position:
+            _, previous, length = _RECORD.unpack_from(view, position - self._first_scratch_position)
+            start = position - self._first_scratch_position + _RECORD.size
             yield position, previous, view[start : start + length]
             position += _RECORD.size + length

@@ -95,18 +95,22 @@ class StateMachine:
         return self.history.live_positions(revision, final)
 
     def apply(self, request: Request, raft_index: int) -> Sequence[KeyVersion] | None:
-        """Apply a request, and return the revisions of keys that it made; None if etcd rejects the request.
+        """Apply a request, and return the key versions that it wrote; None if etcd rejects the request.
 
         Raises ``UnsupportedError``.
         """
         if any(alarm != NOSPACE for _, alarm in self.alarms):
             raise UnsupportedError("a request during a CORRUPT alarm")
         self._changes, self._raft_index = [], raft_index
-        is_accepted = self._transact(request) if isinstance(request, Txn | Put | DeleteRange) else self._manage(request)
+        is_accepted = (
+            self._transact(request)
+            if isinstance(request, Txn | Put | DeleteRange)
+            else self._apply_maintenance(request)
+        )
         self.revision += bool(self._changes)
         return self._changes if is_accepted else None
 
-    def _manage(self, request: Compaction | LeaseGrant | LeaseRevoke | AlarmChange) -> bool:
+    def _apply_maintenance(self, request: Compaction | LeaseGrant | LeaseRevoke | AlarmChange) -> bool:
         match request:
             case Compaction(revision) if self.compacted < revision <= self.revision:
                 self.compacted = revision
@@ -126,14 +130,15 @@ class StateMachine:
         return True
 
     def _transact(self, request: Txn | Put | DeleteRange) -> bool:
-        """Run a request that may change keys. Like etcd, decide all conditions and checks before the first change."""
+        """Run a request that may change keys. Like etcd, evaluate all conditions and checks before the first change."""
         if self.alarms and _needs_space(request):
             return False
         operations = list(self._chosen_operations(request))
         writes = [operation for operation in operations if not isinstance(operation, Read)]
         if not writes:
             return True
-        if len(writes) > 1 and _repeats_a_put(writes):  # with `ignore_value`, a few bytes would copy a value many times
+        if len(writes) > 1 and _repeats_a_put(writes):
+            # With `ignore_value`, a request of a few bytes could otherwise copy a large value many times.
             raise UnsupportedError("a transaction that writes a key twice, which etcd does not let into its WAL")
         for operation in operations:
             if isinstance(operation, Put) and not self._is_valid(operation):
@@ -151,21 +156,25 @@ class StateMachine:
 
     def _chosen_operations(self, operation: Operation) -> Iterator[Put | DeleteRange | Read]:
         if isinstance(operation, Txn):
-            for nested in operation.success if all(map(self._holds, operation.conditions)) else operation.failure:
+            for nested in (
+                operation.success if all(map(self._condition_holds, operation.conditions)) else operation.failure
+            ):
                 yield from self._chosen_operations(nested)
         else:
             yield operation
 
-    def _holds(self, condition: Compare) -> bool:
+    def _condition_holds(self, condition: Compare) -> bool:
         compare = _OPERATORS[condition.operator]
         if condition.target is CompareTarget.MOD and not condition.range_end:  # a shortcut for Kubernetes' writes
             return bool(compare(self.get(condition.key).mod_revision, condition.operand))
         states = [self.get(key) for key in self._keys_in(condition.key, condition.range_end)]
         if not states and condition.target is CompareTarget.VALUE:
             return False
-        return all(compare(self._property(state, condition.target), condition.operand) for state in states or [_ABSENT])
+        return all(
+            compare(self._compared_field(state, condition.target), condition.operand) for state in states or [_ABSENT]
+        )
 
-    def _property(self, state: KeyState, target: CompareTarget) -> Any:
+    def _compared_field(self, state: KeyState, target: CompareTarget) -> Any:
         if target is CompareTarget.VALUE:
             return self.history.version_at(state.position).value
         return (state.version, state.create_revision, state.mod_revision, None, state.lease)[target]
@@ -180,7 +189,7 @@ class StateMachine:
     def _keys_in(self, key: bytes, range_end: bytes) -> list[bytes]:
         if not range_end:
             return [key] if key in self._keys else []
-        if self._sorted_keys is None:  # Kubernetes writes no ranges, so most replays never need the order
+        if self._sorted_keys is None:  # Kubernetes writes no ranges, so most replays never need to sort
             self._sorted_keys = sorted(self._keys)
         end = None if range_end == b"\0" else bisect_left(self._sorted_keys, range_end)
         return self._sorted_keys[bisect_left(self._sorted_keys, key) : end]

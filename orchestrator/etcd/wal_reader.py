@@ -28,7 +28,7 @@ MAX_SEGMENT_BYTES = 128 << 20
 _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
-"""How often the search of a tail may find records that do not reach its end. Each costs a pass over the tail."""
+"""How often ``read_last_position`` may find records that stop short of the tail's end. Each try costs another pass."""
 _LENGTH = struct.Struct("<Q")
 _NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 _RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
@@ -56,7 +56,7 @@ class WalReader:
     """Reads consecutive segments of one WAL.
 
     Attributes:
-        owner: Who wrote the WAL; None until a segment's first records have been read.
+        owner: The member that wrote the WAL; None until a segment's first records have been read.
         pending: The entries at the end that no state record has committed.
     """
 
@@ -65,7 +65,7 @@ class WalReader:
         self.pending: deque[RaftEntry] = deque()
         self._pending_bytes = 0
         self._crc: int | None = None
-        self._committed = self._commit_mark = self._last_index = 0
+        self._committed = self._last_state_commit = self._last_index = 0
 
     def read(self, segment: memoryview, *, is_last: bool) -> Iterator[RaftEntry]:
         """Yield the entries that this segment commits, in order. Their indexes may have gaps.
@@ -86,7 +86,7 @@ class WalReader:
                 elif kind == wal.STATE:
                     yield from self._commit(wire.integer(data, 3))
                 elif kind == wal.SNAPSHOT:
-                    self._skip_to(wire.integer(data, 1), wire.integer(data, 2))
+                    self._handle_raft_snapshot(wire.integer(data, 1), wire.integer(data, 2))
                 elif kind == wal.METADATA:
                     self.owner = _decode_owner(data)
             except wire.WireError as error:
@@ -95,8 +95,8 @@ class WalReader:
         rest = segment[end:]
         if not end or (_length_without_zeros(rest) and not (is_last and _is_torn(rest))):
             raise WalError(f"the record at byte {end} is damaged: its length or its checksum is wrong")
-        if is_last and 0 < self._last_index < self._commit_mark:
-            raise WalError(f"it has a gap: the entries {self._last_index + 1} to {self._commit_mark} are missing")
+        if is_last and 0 < self._last_index < self._last_state_commit:
+            raise WalError(f"it has a gap: the entries {self._last_index + 1} to {self._last_state_commit} are missing")
 
     def _append(self, entry: RaftEntry) -> None:
         if entry.raft_index <= self._committed:
@@ -110,8 +110,10 @@ class WalReader:
             raise WalError(f"more than {_MAX_PENDING_BYTES >> 20} MiB of entries are not committed")
 
     def _commit(self, index: int) -> Iterator[RaftEntry]:
-        pending, self._commit_mark = self.pending, index
-        if pending and index > pending[-1].raft_index:  # see `_skip_to`; etcd before 3.4.8 wrote the state first
+        pending, self._last_state_commit = self.pending, index
+        if pending and index > pending[-1].raft_index:
+            # A Raft snapshot came from the leader. Before 3.4.8, etcd wrote the state record ahead of the snapshot
+            # record, so `_handle_raft_snapshot` has not run yet.
             self._discard_pending()
         while pending and pending[0].raft_index <= index:
             entry = pending.popleft()
@@ -119,12 +121,12 @@ class WalReader:
             self._committed = entry.raft_index
             yield entry
 
-    def _skip_to(self, index: int, term: int) -> None:
-        """Drop the pending entries if a Raft snapshot came from the leader, because they may never have counted."""
+    def _handle_raft_snapshot(self, index: int, term: int) -> None:
+        """Drop the pending entries if the Raft snapshot came from the leader: they may never have been committed."""
         first_pending = self.pending[0].raft_index if self.pending else self._committed + 1
         offset = index - first_pending
-        is_own = offset < 0 or (offset < len(self.pending) and self.pending[offset][:2] == (index, term))
-        if not is_own:
+        is_local_snapshot = offset < 0 or (offset < len(self.pending) and self.pending[offset][:2] == (index, term))
+        if not is_local_snapshot:
             self._discard_pending()
             self._committed = index
 

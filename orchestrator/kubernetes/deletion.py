@@ -1,4 +1,4 @@
-"""Read and remove the mark that Kubernetes puts on an object when its deletion begins."""
+"""Read and remove the deletion timestamp and grace period that Kubernetes sets when an object's deletion begins."""
 
 import json
 
@@ -10,7 +10,7 @@ _RAW = 2  # the field of runtime.Unknown that holds the object
 
 
 def is_being_deleted(value: bytes) -> bool:
-    """Return whether a stored object has a deletion timestamp. An unreadable object has none."""
+    """Return whether a stored object has a deletion timestamp. Return False if the object cannot be decoded."""
     try:
         metadata = get_message(open_object(value), METADATA)
         if isinstance(metadata, dict):
@@ -21,7 +21,7 @@ def is_being_deleted(value: bytes) -> bool:
 
 
 def without_deletion_mark(value: bytes) -> bytes:
-    """Return a stored object as it was before its deletion began. It must satisfy ``is_being_deleted``."""
+    """Return a stored object as it was before its deletion began. ``value`` must satisfy ``is_being_deleted``."""
     stored = open_object(value)
     if isinstance(stored, dict):
         for mark in (_DELETION_TIMESTAMP, _GRACE_PERIOD):
@@ -30,8 +30,8 @@ def without_deletion_mark(value: bytes) -> bytes:
     marks = (_DELETION_TIMESTAMP.number, _GRACE_PERIOD.number)
     metadata = wire.encode(*(field for field in wire.fields(wire.nested(stored, 1)) if field[0] not in marks))
     envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    return PROTOBUF_PREFIX + _replace(envelope, _RAW, _replace(stored, METADATA.number, metadata))
+    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, _replace_field(stored, METADATA.number, metadata))
 
 
-def _replace(message: memoryview, number: int, content: bytes) -> bytes:
+def _replace_field(message: memoryview, number: int, content: bytes) -> bytes:
     return wire.encode(*((field, content if field == number else value) for field, value in wire.fields(message)))

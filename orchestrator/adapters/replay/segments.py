@@ -29,7 +29,7 @@ def find_local_sources(directory: Path) -> list[WalSource]:
             *directory.glob("*/"),
             *directory.glob("wal/*/"),
         )
-        sources = [source for path in dict.fromkeys(candidates) if (source := _describe(path))]
+        sources = [source for path in dict.fromkeys(candidates) if (source := _read_source(path))]
     except OSError as error:
         raise UsageError(
             f"cannot read the WAL in {directory}: {error.strerror}", suggest_external("ls", "-ld", str(directory))
@@ -41,7 +41,7 @@ def find_local_sources(directory: Path) -> list[WalSource]:
     return sources
 
 
-def _describe(directory: Path) -> WalSource | None:
+def _read_source(directory: Path) -> WalSource | None:
     segments = list_segments(path.name for path in directory.glob("*.wal*"))
     if not segments:
         return None
@@ -55,14 +55,14 @@ def _describe(directory: Path) -> WalSource | None:
 
 
 def read_segment_file(path: Path) -> bytes:
-    """Return the stored bytes of a segment, but only one more than a segment can have. Raises OSError."""
+    """Read a segment file, up to one byte past the size limit so that an oversized file is detected. Raises OSError."""
     with path.open("rb") as file:
         return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES + 1))
 
 
 def unpack_segment(stored: bytes, name: str) -> memoryview:
     """Decrypt and decompress a segment as needed. Raises WalError, or UsageError if the secret key is missing."""
-    if len(stored) > MAX_SEGMENT_BYTES:  # the part that was read would look like a segment with a torn tail
+    if len(stored) > MAX_SEGMENT_BYTES:  # the read was cut short, which would be mistaken for a torn last write
         raise WalError(f"it has more than {MAX_SEGMENT_BYTES >> 20} MiB")
     if name.endswith(".age"):
         identity = os.environ.get(IDENTITY_FILE_VARIABLE)

@@ -33,12 +33,12 @@ def list_local_archive(directory: Path) -> WalArchive:
 
 
 def _describe_files(archive: Path) -> Iterator[str]:
-    """Yield the lines that `list_archive` prints on a master."""
+    """Describe the archive's files in the format that the shell function `list_archive` prints on a master."""
     if not archive.is_dir():
         return
     for series in (path for path in archive.iterdir() if path.is_dir()):
         for path in series.iterdir():
-            with suppress(FileNotFoundError):  # an archiver may be at work in this directory
+            with suppress(FileNotFoundError):  # a running archiver may remove or rename files
                 yield _describe_file(path)
 
 

@@ -1,1 +1,1 @@
-"""Point-in-time recovery: read etcd's write-ahead log (WAL), and make the state of any moment from it."""
+"""Point-in-time recovery: read etcd's write-ahead log (WAL), and rebuild the state at any moment from it."""

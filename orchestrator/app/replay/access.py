@@ -1,4 +1,4 @@
-"""Make the snapshot of the moment that `--at` names readable on the laptop while a command runs."""
+"""Provide a command with a temporary local snapshot of the moment that `--at` names."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def standalone_replay(
     *,
     always_connect: bool = False,
 ) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
-    """Return a context with the replayed snapshot and a reporter. It connects to the cluster only if it needs to."""
+    """Return a context with the replayed snapshot and a reporter. Connect to the cluster only if necessary."""
     location = parse_snapshot(base)
 
     async def make(spool: Spool) -> ReadableSnapshot:
@@ -77,7 +77,7 @@ def standalone_replay(
 def temporary_snapshot(
     make: Callable[[Spool], Awaitable[ReadableSnapshot]], new_reporter: ReporterFactory
 ) -> Iterator[tuple[ReadableSnapshot, Reporter]]:
-    """Make a snapshot in a private spool, and yield it with a reporter to a command that is not asynchronous."""
+    """Run ``make`` in a private spool, and yield its snapshot and a reporter. This is for synchronous commands."""
 
     async def run(spool: Spool) -> ReadableSnapshot:
         try:

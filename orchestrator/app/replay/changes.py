@@ -1,4 +1,4 @@
-"""The `changes` command, and the writes of a WAL for which there is no snapshot to start from."""
+"""Infer the writes of a WAL without a base snapshot, and list them for the `changes` command."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.kubernetes.registry import KeyCounter
 
 _USUAL_VOTERS = 3
-"""Assumed without an inventory. It only decides whether a WAL's last, unmarked entries are listed."""
+"""The cluster size assumed without an inventory. It only affects whether entries not marked as committed are listed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,9 +41,9 @@ class WalWrites:
 
 @asynccontextmanager
 async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool) -> AsyncIterator[WalWrites]:
-    """Read the newest history as far back as any member has it. Raises RefusedError if no WAL can be read.
+    """Read the cluster's newest WAL, as far back as any member has it. Raises RefusedError if no WAL can be read.
 
-    If no copy is free of gaps, the one that ends last is read across its gaps.
+    If the copies together still leave a gap, only the copy that ends last is read, and its gaps are skipped.
     """
     if not wal.sources:
         raise RefusedError(
@@ -64,7 +64,7 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
             inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
             sequence = await wal.read(inference, sources)
             if sequence.used and (allows_gaps or not sequence.obstacle):
-                if not (inference.has_gap or sequence.obstacle):  # a member that joined late only begins later
+                if not (inference.has_gap or sequence.obstacle):  # a late joiner's WAL starts later: no gap
                     gap = ""
                 used = tuple(dict.fromkeys(map(str, sequence.used)))
                 yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)

@@ -44,7 +44,7 @@ async def check_replay(replay: Replay, sequence: WalSequence, wal: WalAccess) ->
 
 
 async def _check_logged_hash(replay: Replay, wal: WalAccess) -> ReplayCheck:
-    """Compare the hash of the latest compaction that both the replay and a member's own log have."""
+    """Compare the replay's hash with the one that a member logged, at the latest compaction that both know."""
 
     def not_checked(reason: str) -> ReplayCheck:
         return ReplayCheck(name="compaction-hash", has_passed=False, detail=f"etcd's hash at a compaction: {reason}")
@@ -55,7 +55,7 @@ async def _check_logged_hash(replay: Replay, wal: WalAccess) -> ReplayCheck:
     for host in wal.facts_by_host:
         logged = parse_logged_hashes((await wal.cluster.query(host, Script(file="observe/logged_hashes.sh"))).text)
         for pair in (pair for pair in reversed(pairs) if pair in logged):
-            if await _compare(replay, host, *pair, logged[pair]):
+            if await _require_same_hash(replay, host, *pair, logged[pair]):
                 return ReplayCheck(
                     name="compaction-hash", has_passed=True, detail=f"the hash that {host} logged at revision {pair[0]}"
                 )
@@ -79,12 +79,12 @@ async def _check_live_hash(replay: Replay, sequence: WalSequence, wal: WalAccess
     live = await query_hash_kv(wal.cluster, facts, revision)
     if isinstance(live, ResponseError):
         return not_checked(f"{facts.host}: {live}")
-    if not await _compare(replay, facts.host, revision, live.compacted_revision, live.hash_kv):
+    if not await _require_same_hash(replay, facts.host, revision, live.compacted_revision, live.hash_kv):
         return not_checked("no key exists")
     return ReplayCheck(name="live-hash", has_passed=True, detail=f"the HashKV of {facts.host} at revision {revision}")
 
 
-async def _compare(replay: Replay, host: str, revision: int, compacted: int, reported: int) -> bool:
+async def _require_same_hash(replay: Replay, host: str, revision: int, compacted: int, reported: int) -> bool:
     """Return True if the hashes are equal, and False if they cannot be compared. Raises RefusedError if they differ."""
     computed = await asyncio.to_thread(hash_kv, replay, revision, compacted)
     if computed not in (None, reported):

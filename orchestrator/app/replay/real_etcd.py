@@ -35,7 +35,7 @@ _POLL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class RealReplay:
-    """What a real etcd has reached. ``description`` names its version and where it ran."""
+    """The result of a replay by a real etcd. ``description`` names the etcd version and where it ran."""
 
     description: str
     result: HashKv
@@ -43,10 +43,10 @@ class RealReplay:
 
 @dataclass(frozen=True, slots=True)
 class RealEtcd:
-    """An etcd that can replay: a binary on the laptop or, without one, that of the first master where it works.
+    """The etcd that confirms a replay. It runs on the laptop if ``local`` is set, or else on the first usable master.
 
     Attributes:
-        upload: The operator's binary, which does not run on the laptop.
+        upload: The operator's binary, if it cannot run on the laptop and must be uploaded to the master.
     """
 
     wal: WalAccess
@@ -54,14 +54,14 @@ class RealEtcd:
     upload: Path | None = None
 
     async def replay(self, base: ParsedSnapshot, requests: Iterable[bytes], spool: Spool) -> RealReplay:
-        """Apply the requests to a copy of the snapshot. Raises OrchestratorError if no etcd gets to the end."""
+        """Apply the requests to a copy of the snapshot. Raises OrchestratorError if no etcd finishes the replay."""
         directory = spool.path / "etcd"
         await asyncio.to_thread(_write_data_directory, directory, base.database, requests)
         try:
             if self.local:
                 self.wal.reporter.note(f"confirming the replay with etcd {self.local.version} on this laptop")
                 return await _replay_on_laptop(self.local, directory)
-            return await self._replay_on_a_master(directory)
+            return await self._replay_on_any_master(directory)
         except (NoSnapshotError, ResponseError) as error:
             raise OrchestratorError(
                 f"no real etcd could confirm the replay: {error}; name another binary with --etcd FILE"
@@ -69,13 +69,13 @@ class RealEtcd:
         finally:
             shutil.rmtree(directory, ignore_errors=True)
 
-    async def _replay_on_a_master(self, directory: Path) -> RealReplay:
+    async def _replay_on_any_master(self, directory: Path) -> RealReplay:
         assert self.wal.cluster is not None
         reasons = []
         for facts in _masters(self.wal):
             self.wal.reporter.note(f"confirming the replay with a temporary etcd on {facts.host}")
             try:
-                return await _replay_on(self.wal.cluster, facts, directory, self.upload)
+                return await _replay_on_master(self.wal.cluster, facts, directory, self.upload)
             except (NoSnapshotError, ResponseError) as error:
                 reasons.append(f"{facts.host}: {error}")
         raise NoSnapshotError("; ".join(reasons))
@@ -105,7 +105,7 @@ def _masters(wal: WalAccess) -> list[HostFacts]:
 
 
 def _describe_binary(path: str) -> EtcdBinaries:
-    # The data directory is complete, so `true` takes the place of the restore tool.
+    # The data directory needs no restore, so the no-op command `true` stands in for the restore tool.
     return EtcdBinaries(path, "true", read_version_line(path).removeprefix("etcd Version: "))
 
 
@@ -136,7 +136,9 @@ async def _replay_on_laptop(binaries: EtcdBinaries, directory: Path) -> RealRepl
     return RealReplay(f"etcd {binaries.version} on this laptop", parse_hash_kv(body))
 
 
-async def _replay_on(cluster: Cluster, facts: HostFacts, directory: Path, local_binary: Path | None) -> RealReplay:
+async def _replay_on_master(
+    cluster: Cluster, facts: HostFacts, directory: Path, local_binary: Path | None
+) -> RealReplay:
     assert facts.member.config is not None
     async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock)) as job:
         binary = await job.stage_etcd(facts.member.config, local_binary)

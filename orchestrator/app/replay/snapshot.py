@@ -1,4 +1,4 @@
-"""Make the snapshot of any moment from an older snapshot, the base, and the WAL."""
+"""Build a snapshot of any moment by replaying the WAL onto an older snapshot, which is called the base."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 _CONFIRMED_TRANSACTION = 3
-"""bbolt's transaction number in a confirmed file. Any small number would do; a fixed one makes the file repeatable."""
+"""bbolt's transaction number in a confirmed file. Any small number works; a fixed one makes the file reproducible."""
 
 
 class Confirmation(Enum):
-    """Whether a real etcd replays the same entries, too. A file may replace a whole cluster only if one has."""
+    """Whether a real etcd confirms the replay by repeating it. Only a confirmed file may restore a whole cluster."""
 
     SKIP = auto()
     IF_POSSIBLE = auto()
@@ -66,14 +66,14 @@ class ReplayRequest:
 
     @property
     def latest_base_s(self) -> float:
-        """The latest time at which a usable base can have been taken, as far as the point tells."""
+        """The time after which a backup is too new to be the base; infinite unless the point is a time."""
         return self.point.moment.timestamp() if isinstance(self.point, AtTime) else math.inf
 
 
 async def replay_snapshot(
     source: ReadableSnapshot, request: ReplayRequest, spool: Spool, reporter: Reporter, cluster: Cluster | None
 ) -> ReadableSnapshot:
-    """Write the snapshot of the requested moment into the spool. Raises RefusedError unless it is exact."""
+    """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact."""
     wal = await open_wal(request.wal_directories, reporter, cluster)
     base, prefix = _open_base(source, reporter, allow_unhashed=request.allow_unhashed)
     real_etcd = _choose_real_etcd(base, wal, request)
@@ -86,7 +86,7 @@ async def replay_snapshot(
         position = locate(replay, request.point, prefix, obstacle)
         checks = await check_replay(replay, sequence, wal)
         reporter.note(f"writing the snapshot of revision {position.revision}")
-        writing = asyncio.to_thread(_write, replay, position, path, is_confirmed=bool(real_etcd))
+        writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
         if real_etcd:
             real, facts = await asyncio.gather(
                 real_etcd.replay(base, recorder.requests(position.raft_index), spool), writing
@@ -123,10 +123,10 @@ async def replay_snapshot(
 
 
 async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spool, cluster: Cluster) -> Path:
-    """Make a plan's snapshot again. The caller compares its sha256, which also proves that it was confirmed.
+    """Rebuild a plan's snapshot. The caller compares the sha256 with the plan's, so no second confirmation is needed.
 
-    The plan's directories are on the laptop that made it; if they are not here, the masters' WALs are used. Raises
-    RefusedError if no WAL reaches the plan's point any more.
+    The plan's WAL directories are on the laptop that made the plan. If none of them exists here, the masters' WALs are
+    used. Raises RefusedError if no WAL reaches the plan's point any more.
     """
     directories = [Path(directory) for directory in facts.wal_directories if os.path.isdir(directory)]  # noqa: PTH112, ASYNC240
     wal = await open_wal(directories, cluster.reporter, cluster)
@@ -139,7 +139,7 @@ async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spo
             reason = sequence.obstacle or sequence.end_note or "the WAL ends before it"
             raise RefusedError(f"the plan's revision {facts.revision} cannot be replayed again: {reason}")
         position = ReplayPosition(facts.raft_index, facts.revision)
-        await asyncio.to_thread(_write, replay, position, path, is_confirmed=facts.is_confirmed)
+        await asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=facts.is_confirmed)
     return path
 
 
@@ -171,7 +171,7 @@ def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayReque
     return real_etcd
 
 
-def _write(replay: Replay, position: ReplayPosition, path: Path, *, is_confirmed: bool) -> SnapshotFacts:
+def _write_and_read_back(replay: Replay, position: ReplayPosition, path: Path, *, is_confirmed: bool) -> SnapshotFacts:
     """Write the snapshot, and return the facts that are read back from the file."""
     transaction = _CONFIRMED_TRANSACTION if is_confirmed else UNCONFIRMED_TRANSACTION
     write_snapshot(path, snapshot_buckets(replay, position), replay.base.facts.page_size_bytes, transaction)

@@ -33,7 +33,7 @@ class WalAccess:
     Attributes:
         cluster: The connected cluster; None if the command works only with files.
         facts_by_host: The facts of the masters that responded.
-        unread: Why the WALs of a master are unknown, for each such master.
+        unread: For each master whose WALs could not be listed, the reason.
     """
 
     sources: Sequence[WalSource]
@@ -44,7 +44,7 @@ class WalAccess:
 
     @property
     def unread_note(self) -> str:
-        """A sentence about the masters whose WALs are unknown; empty if there are none."""
+        """A note about the masters whose WALs could not be listed; empty if there are none."""
         return "; ".join(f"the WAL of {host} was not read ({reason})" for host, reason in self.unread.items())
 
     async def read(self, consumer: EntryConsumer, sources: Sequence[WalSource] | None = None) -> WalSequence:
@@ -74,7 +74,7 @@ class WalAccess:
 
 
 async def open_wal(directories: Sequence[Path], reporter: Reporter, cluster: Cluster | None) -> WalAccess:
-    """Find the WAL in these directories or, without any, on the cluster's masters. Raises UsageError."""
+    """Find the WAL in these directories or, if none are given, on the cluster's masters. Raises UsageError."""
     local = [source for directory in directories for source in find_local_sources(directory)]
     if cluster is None:
         return WalAccess(local, reporter)
@@ -114,4 +114,4 @@ async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) ->
 
 
 _MAX_LISTING_BYTES = 32 << 20
-"""The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
+"""The size limit for one master's listing. The tail of each WAL takes up to 2.7 MiB of it, if it is incompressible."""

@@ -32,12 +32,12 @@ async def reconstruct_objects(
 ) -> ReadableSnapshot:
     """Write the objects as they were at the earliest of the points into the spool, as a snapshot for `recover`.
 
-    The WAL is read only if the members' history does not reach back that far. Raises RefusedError.
+    The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
     """
     keys = KeyCounter()
     present = open_snapshot(await _take_snapshot(cluster, spool), keys)
     with suppress(RefusedError):
-        return _write(present, None, points, keys.prefix(), spool)
+        return _write_reconstruction(present, None, points, keys.prefix(), spool)
     wal = await open_wal(wal_directories, cluster.reporter, cluster)
     async with infer_writes(wal, ChangeFilter().may_want, spool) as writes:
         if writes.gap:
@@ -45,7 +45,7 @@ async def reconstruct_objects(
                 f"the deletion is older than the members' history, and the WAL is incomplete: {writes.gap}"
                 "; name a backup with --snapshot"
             )
-        return _write(present, writes.log, points, keys.prefix(), spool)
+        return _write_reconstruction(present, writes.log, points, keys.prefix(), spool)
 
 
 async def _take_snapshot(cluster: Cluster, spool: Spool) -> Path:
@@ -66,7 +66,7 @@ async def _take_snapshot(cluster: Cluster, spool: Spool) -> Path:
     raise RefusedError(f"cannot read the members' history: {reason}", suggest_command("check"))
 
 
-def _write(
+def _write_reconstruction(
     present: ParsedSnapshot, log: InferredLog | None, points: Sequence[Point], prefix: bytes, spool: Spool
 ) -> ReadableSnapshot:
     revision, path = find_revision(present, log, points, prefix), spool.part_path("reconstructed")

@@ -1,10 +1,10 @@
-"""The WAL archive of `backup schedule --wal`: how far it continues each backup, and the state of its archiver.
+"""The WAL archive of `backup schedule --wal`: how far it reaches past each backup, and the state of the archiver.
 
 A history is one member's WAL between two restores or rejoins. The archive stores a history as one series of consecutive
 segments, or as several if segments were lost (``templates/units/series.sh``). A backup's metadata names its base: the
 segment that was open before the snapshot began.
 
-Everything here follows from names and times. Only a replay reads the segments, and finds damage inside them.
+This module uses only file names and modification times. Damage inside a segment is found only by a replay.
 """
 
 from __future__ import annotations
@@ -21,15 +21,18 @@ from orchestrator.frozen import Frozen
 ARCHIVE_DIRECTORY = "wal"
 """The archive's name in a backup directory."""
 ARCHIVE_PERIOD_S = 300
-"""The time between two runs of the archiver. etcd of a large cluster purges a segment after about an hour."""
+"""The time between two runs of the archiver. In a large cluster, etcd purges a segment after about an hour."""
 _OVERDUE_S = 6 * ARCHIVE_PERIOD_S
-"""Long enough for a restore or a reboot, and short enough to act before a large cluster purges a segment."""
+"""The archiver is overdue after this long without a success.
+
+That is long enough for a restore or a reboot, and short enough to act before a large cluster purges a segment.
+"""
 _SERIES = r"(?P<history>[0-9]{6}-[0-9]{8}t[0-9]{6}z)-[0-9a-f]{16}"
 _SEGMENT = rf"{_SERIES}/(?P<number>[0-9a-f]{{16}})-[0-9a-f]{{16}}\.wal"
 
 
 class WalWindow(Frozen):
-    """A period whose every moment can be recovered from one backup and the WAL that follows it.
+    """A period in which any moment can be recovered from one backup and the WAL that follows it.
 
     Attributes:
         backup: The name of that backup.
@@ -45,7 +48,7 @@ class WalWindow(Frozen):
 
 
 class WalGap(Frozen):
-    """Missing segments, which end the windows of the backups before them.
+    """A range of missing segments. No backup from before the gap can be replayed past it.
 
     Attributes:
         segment: The sequence number of the first missing segment, in hex as in etcd's file names.
@@ -57,7 +60,7 @@ class WalGap(Frozen):
 
 
 class WalCoverage(Frozen):
-    """How far the WAL continues one backup.
+    """How far the WAL reaches past one backup.
 
     Attributes:
         window: The period that can be recovered, or null if the backup's first segment is not there.
@@ -75,7 +78,7 @@ class _History:
     written_s: dict[int, int] = field(default_factory=dict)
     newest: int = -1  # the highest number that is known to have existed
     open_segment: int | None = None
-    is_cut_off: bool = False
+    has_lost_end: bool = False  # etcd purged the segments that could show how this history continued
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,19 +89,19 @@ class WalArchive:
     size_bytes: int
 
     def coverage(self, backup: str, taken_at_s: int, series: str, segment: str) -> WalCoverage | None:
-        """Return how far the WAL continues a backup, or None if ``series`` and ``segment`` name no base."""
+        """Return how far the WAL reaches past a backup, or None if ``series`` and ``segment`` are not a valid base."""
         base = re.fullmatch(_SEGMENT, f"{series}/{segment}")
         if not base:
             return None
-        history = self.histories.get(base["history"], _History(is_cut_off=True))
+        history = self.histories.get(base["history"], _History(has_lost_end=True))
         end = first = int(base["number"], 16)
         while end in history.written_s:
             end += 1
         until_s = max(taken_at_s, history.written_s[end - 1]) if end > first else taken_at_s
         is_live = end > first and end - 1 == history.open_segment
         window = WalWindow(backup=backup, from_s=taken_at_s, until_s=until_s, is_live=is_live) if end > first else None
-        # The newest segment of a history is not archived because it is open, which is no gap.
-        has_gap = end < history.newest or history.is_cut_off
+        # The newest segment of a history is still open and so not archived. Its absence is not a gap.
+        has_gap = end < history.newest or history.has_lost_end
         return WalCoverage(window=window, gap=WalGap(segment=f"{end:016x}", after_s=until_s) if has_gap else None)
 
 
@@ -108,7 +111,7 @@ def parse_archive(lines: Sequence[str]) -> WalArchive:
     size_bytes = 0
     for line in lines:
         if lost := re.fullmatch(f"lost {_SERIES}", line):
-            histories.setdefault(lost["history"], _History()).is_cut_off = True
+            histories.setdefault(lost["history"], _History()).has_lost_end = True
         elif match := (
             re.fullmatch(rf"segment {_SEGMENT}\.gz(\.age)? (?P<time>[0-9]{{1,12}}) (?P<size>[1-9][0-9]{{0,17}})", line)
             or re.fullmatch(rf"live {_SEGMENT} (?P<time>[0-9]{{1,12}})", line)
@@ -120,7 +123,7 @@ def parse_archive(lines: Sequence[str]) -> WalArchive:
                 history.written_s[number] = int(match["time"])
             if line.startswith("live"):
                 history.open_segment = max(history.open_segment or 0, number)
-                history.is_cut_off = False  # a rollback has brought this history back
+                history.has_lost_end = False  # a rollback has brought this history back
             size_bytes += int(match.groupdict().get("size", 0))
     return WalArchive(histories, size_bytes)
 

@@ -1,4 +1,4 @@
-"""Report how far the masters' WAL archives allow a recovery. Only `check` runs this, because no restore needs it."""
+"""Report the periods that the masters' WAL archives can recover. Only `check` runs this; no restore needs it."""
 
 from __future__ import annotations
 

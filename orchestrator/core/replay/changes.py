@@ -14,12 +14,12 @@ from orchestrator.kubernetes.deletion import is_being_deleted
 from orchestrator.kubernetes.registry import ObjectKey, read_key
 
 NAMESPACES = "namespaces"
-_ROUTINE = frozenset(("leases", "events", *NOT_SERVED))
+_ROUTINE_RESOURCES = frozenset(("leases", "events", *NOT_SERVED))
 _ROUTINE_KEY = re.compile(rb"/[^/]+/(?:leases|events|masterleases|peerserverleases)/")
 
 
 class ChangeVerb(StrEnum):
-    """What happened to an object. It is ``DELETING`` while finalizers or a grace period delay its deletion."""
+    """What happened to an object. ``DELETING`` means that finalizers or a grace period still delay its deletion."""
 
     CREATED = "created"
     UPDATED = "updated"
@@ -29,12 +29,12 @@ class ChangeVerb(StrEnum):
 
 @dataclass(slots=True)
 class ObjectChange:
-    """One change. A deletion has the revision and the time at which it began.
+    """One change of one object. For a deletion, the revision and the time are those at which the deletion began.
 
     Attributes:
         is_exact: False if the revision may be off by a few.
         contents: For the deletion of a namespace, the objects that were deleted with it.
-        is_latest: For a deletion, whether the object has no later one.
+        is_latest: For a deletion, whether it is the object's most recent deletion.
     """
 
     key: ObjectKey
@@ -62,21 +62,26 @@ class ChangeFilter:
     since_s: float | None = None
 
     def may_want(self, key: bytes) -> bool:
-        """Return False for most keys of leases and events, unless those are asked for. This saves memory."""
+        """Filter keys early to save memory: reject most leases and events, unless the filter selects them."""
         return not _ROUTINE_KEY.match(key) or bool(self.resource and find_resource(self.resource, {"leases", "events"}))
 
 
 def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFilter) -> list[ObjectChange]:
     """Return the wanted changes, oldest first. Raises UsageError if the resource's name is ambiguous.
 
-    What is deleted with a namespace is counted in that namespace's change, unless its resource is asked for.
+    Objects that were deleted with their namespace are only counted in the namespace's change. They are listed
+    individually if the filter names their resource.
     """
     changes = list(_all_changes(writes, prefix))
     resource = find_resource(wanted.resource, {change.key.resource for change, _ in changes}) if wanted.resource else ""
     selected = []
-    for change, is_counted in changes:
+    for change, is_in_namespace_deletion in changes:
         key = change.key
-        is_selected = key.resource == resource if wanted.resource else key.resource not in _ROUTINE and not is_counted
+        is_selected = (
+            key.resource == resource
+            if wanted.resource
+            else key.resource not in _ROUTINE_RESOURCES and not is_in_namespace_deletion
+        )
         namespace = key.name if key.resource == NAMESPACES else key.namespace
         is_selected &= wanted.name in ("", key.name) and wanted.namespace in ("", namespace)
         is_recent = wanted.since_s is None or change.time_s is None or change.time_s >= wanted.since_s
@@ -86,7 +91,10 @@ def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFil
 
 
 def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple[ObjectChange, bool]]:
-    """Yield each change, and whether it is part of a namespace's deletion. A deletion is completed in place later."""
+    """Yield each change, and whether it is part of a namespace's deletion.
+
+    A deletion is yielded when it begins, and later writes update it in place. Collect all changes before reading any.
+    """
     deleting: dict[ObjectKey, ObjectChange] = {}
     deleted: dict[ObjectKey, ObjectChange] = {}
     for write in writes:
@@ -103,5 +111,5 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple
         if write.value is None:
             deleted[key] = deleting.pop(key)
             deleted[key].verb = ChangeVerb.DELETED
-            if namespace_deletion and key.resource not in _ROUTINE:
+            if namespace_deletion and key.resource not in _ROUTINE_RESOURCES:
                 namespace_deletion.contents.add(key)

@@ -1,7 +1,7 @@
-"""Prepare a real etcd to replay the same entries, so that its HashKV confirms the model's result.
+"""Prepare a real etcd to replay the same entries, so that its HashKV confirms the result of our own replay.
 
-The etcd is one of two members, and the other never exists. It applies the committed entries in its WAL without a
-quorum. But it never becomes the leader, so it expires no lease and writes nothing of its own.
+This etcd is configured as one of two members, and the other member is never started. It needs no quorum to apply the
+committed entries in its WAL. But it never becomes the leader, so it expires no lease and writes nothing of its own.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from orchestrator.etcd.wal_reader import CONF_CHANGE, NORMAL
 
 WAL_FILE = "0000000000000000-0000000000000000.wal"
 FINISHED_URL = "unix://replayed:0"
-"""The last entry moves the absent member here, so `/members` shows when etcd has applied everything."""
+"""The last entry gives the absent member this peer URL. Once `/members` shows it, etcd has applied every entry."""
 _ABSENT_ID, _OWN_ID, _CLUSTER_ID = 1, 2, 3
 _ADD_MEMBER, _UPDATE_MEMBER = 0, 2  # raftpb.ConfChangeType
 _LOGGED_HASH = re.compile(r'"hash":(\d{1,10}),"revision":(\d{1,18}),"compact-revision":(-?\d{1,18})')
@@ -56,9 +56,9 @@ def _member_entry(change: int, member: int, peer_url: str) -> tuple[int, bytes]:
 
 
 def detach_from_cluster(base: Database, append: Callable[[bytes], object]) -> bytes:
-    """Append pages to a copy of a snapshot so that it has no members and no Raft position; return its meta pages.
+    """Clear the members and the Raft position in a copy of a snapshot, as a restore does. Return the new meta pages.
 
-    That is what a restore does. The pages with keys, leases and alarms stay as etcd wrote them.
+    The changed buckets are appended to the copy. The pages with keys, leases and alarms stay as etcd wrote them.
     """
     writer = DatabaseWriter(append, base.meta.page_size, base.meta.pages)
     for bucket in base.buckets.values():
@@ -72,8 +72,8 @@ def detach_from_cluster(base: Database, append: Callable[[bytes], object]) -> by
 
 
 def parse_logged_hashes(text: str) -> dict[tuple[int, int], int]:
-    """Parse etcd's log lines "storing new hash" into the HashKV for each revision and previous compaction.
+    """Parse etcd's "storing new hash" log lines into a map from (revision, previous compacted revision) to HashKV.
 
-    etcd logs one at every compaction since 3.5.5 (server/storage/mvcc/hash.go).
+    etcd logs such a line at every compaction since 3.5.5 (server/storage/mvcc/hash.go).
     """
     return {(int(match[2]), int(match[3])): int(match[1]) for match in _LOGGED_HASH.finditer(text)}

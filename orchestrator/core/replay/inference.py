@@ -1,9 +1,11 @@
 """Work out which writes of a WAL succeeded, and their revisions, without a snapshot to apply them to.
 
-The WAL has requests, not results. But Kubernetes makes every write conditional on the key's revision as it last read
-it. So the next request for a key reveals the revision of the previous write. Leases are renewed every two seconds,
-which pins the revisions in between. A write that precedes any other of its key is assumed to have succeeded, unless
-those numbers contradict it.
+The WAL has requests, not results. But Kubernetes makes every write conditional on the revision that it last read for
+the key. So the next request for a key reveals the revision of the previous write. Leases are renewed every two seconds,
+so known revisions are frequent, and those in between can be counted. The first write of each key is assumed to have
+succeeded, unless the known revisions contradict that.
+
+A *step* is a request that may have created a revision. Steps are numbered from 0 in the order of the WAL.
 
 This relies on clients that retry a failed update with the key's current revision, as the API server does. If a key's
 first requests in the WAL expect several outdated revisions in ascending order, they look like successful writes.
@@ -36,10 +38,12 @@ from orchestrator.etcd.requests import (
 from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner
 
 _MAX_REVISION = 1 << 62
-"""No cluster gets this far. The limit leaves room to count on from an expected revision in 64 bits."""
+"""No real cluster reaches this revision. Counting upwards from a lower one cannot overflow 64 bits."""
 
 
 class _Outcome(IntEnum):
+    """Whether a step created a revision. ``ASSUMED`` counts as a success, but nothing has confirmed it."""
+
     FAILED, ASSUMED, SUCCEEDED = range(3)
 
 
@@ -48,7 +52,7 @@ class LoggedWrite:
     """One write of one key.
 
     Attributes:
-        revision: Its revision; 0 if the WAL reveals none.
+        revision: The revision of the write; 0 if the WAL reveals none.
         is_exact: False if the revision may be off by a few, because this write or a nearby one may have failed.
         value: The new value; None for a deletion.
         is_creation: Whether the key did not exist before.
@@ -64,18 +68,18 @@ class LoggedWrite:
 
 @dataclass(frozen=True, slots=True)
 class _LastWrite:
-    """The last write of a key, as the conditions of later requests must see it.
+    """The last write of a key, against which the conditions of later requests are evaluated.
 
     Attributes:
-        step: The write's number among the requests that may have made a revision.
-        expected: The revision or version that its condition expected.
-        floor: The highest revision that any condition had named until then. The write's own is higher.
+        step: The number of the step that made the write.
+        expected: The revision or version that the write's condition expected.
+        highest_expected: The highest revision that any condition had expected so far. The write's revision is higher.
     """
 
     step: int
     exists: bool
     expected: int
-    floor: int
+    highest_expected: int
     lease: int
 
 
@@ -85,7 +89,7 @@ class WriteInference:
 
     Attributes:
         is_wanted: Selects the keys whose writes are reported. Their values are kept in ``scratch``.
-        index: The index of the last entry; initially, that before the first one to read.
+        index: The Raft index of the last entry that was fed. Start with the index just before the first entry to read.
         voter_count: The number of the cluster's members, if it is known.
         allows_gaps: Whether to continue after a gap, instead of raising ``ForeignWalError``.
     """
@@ -97,15 +101,16 @@ class WriteInference:
     allows_gaps: bool = False
     _cluster_id: str = ""
     _outcomes: bytearray = field(default_factory=bytearray)
-    _revisions: array[int] = field(default_factory=lambda: array("q"))  # by step; 0 until it is known
-    _last: dict[bytes, _LastWrite] = field(default_factory=dict)
+    _revisions: array[int] = field(default_factory=lambda: array("q"))  # each step's revision; 0 if unknown
+    _last_writes: dict[bytes, _LastWrite] = field(default_factory=dict)
     _lease_keys: dict[int, set[bytes]] = field(default_factory=dict)
-    _granted: set[int] = field(default_factory=set)
+    _granted_leases: set[int] = field(default_factory=set)
     _alarms: set[tuple[int, int]] = field(default_factory=set)
-    _wanted: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)  # step, key, is new, value's offsets
-    _clock: RevisionClock = field(default_factory=RevisionClock)  # by step instead of revision
+    # Each item is (step, key, is_creation, start, end). The value is `scratch[start:end]`; a deletion has end -1.
+    _wanted_writes: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)
+    _clock: RevisionClock = field(default_factory=RevisionClock)  # holds step numbers in place of revisions
     _gaps: list[int] = field(default_factory=list)  # the first step after each gap
-    _floor: int = 0
+    _highest_expected: int = 0
     _scratch_bytes: int = 0
 
     @property
@@ -121,13 +126,13 @@ class WriteInference:
         """Do nothing: ``feed`` skips the entries that it has seen."""
 
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
-        """Consider the next entry. A request that cannot be decoded may have made a revision."""
+        """Process the next entry. A request that cannot be decoded is assumed to have created a revision."""
         if entry.raft_index <= self.index:
             return
         if not self.allows_gaps:
             require_no_gap(self.index, entry)
         elif self._cluster_id and entry.raft_index > self.index + 1:  # what is known about the keys may be outdated
-            self._last, self._lease_keys, self._granted, self._alarms = {}, {}, set(), set()
+            self._last_writes, self._lease_keys, self._granted_leases, self._alarms = {}, {}, set(), set()
             self._gaps.append(len(self._outcomes))
         self.index, self._cluster_id = entry.raft_index, owner.cluster_id
         try:
@@ -141,15 +146,15 @@ class WriteInference:
             case Put() | DeleteRange():
                 self._transact(Txn([], [request], []))
             case LeaseGrant(lease):
-                self._granted.add(lease)
+                self._granted_leases.add(lease)
             case LeaseRevoke(lease):
                 keys = sorted(self._lease_keys.pop(lease, ()))
-                if keys or lease not in self._granted:
-                    has_key = any(self._is_certain(self._last[key]) for key in keys)
+                if keys or lease not in self._granted_leases:
+                    has_key = any(self._is_certain(self._last_writes[key]) for key in keys)
                     step = self._new_step(_Outcome.SUCCEEDED if has_key else _Outcome.ASSUMED)
                     for key in keys:
                         self._record(step, DeleteRange(key), 0, is_creation=False)
-                self._granted.discard(lease)
+                self._granted_leases.discard(lease)
             case AlarmChange(is_raised, member, alarm):
                 (self._alarms.add if is_raised else self._alarms.discard)((member, alarm))
 
@@ -166,9 +171,9 @@ class WriteInference:
             case [
                 (key, b"", CompareTarget.MOD | CompareTarget.CREATE as target, CompareOperator.EQUAL, int(expected))
             ] if target is CompareTarget.MOD or not expected:
-                outcome, is_creation = self._judge_revision(key, expected), not expected
+                outcome, is_creation = self._infer_from_revision(key, expected), not expected
             case [(key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))]:
-                outcome = self._judge_version(key, expected)
+                outcome = self._infer_from_version(key, expected)
             case [] if any(isinstance(write, Put) for write in writes):
                 outcome = _Outcome.SUCCEEDED
             case _:
@@ -182,19 +187,19 @@ class WriteInference:
     def _is_certain(self, write: _LastWrite) -> bool:
         return self._outcomes[write.step] == _Outcome.SUCCEEDED
 
-    def _judge_version(self, key: bytes, expected: int) -> _Outcome:
-        """Decide whether a key had the expected version. The API servers elect their compactor this way."""
-        if not (last := self._last.get(key)):
+    def _infer_from_version(self, key: bytes, expected: int) -> _Outcome:
+        """Infer whether a key had the expected version. The API servers use such a condition to elect a compactor."""
+        if not (last := self._last_writes.get(key)):
             return _Outcome.ASSUMED
         if expected <= last.expected:
             return _Outcome.FAILED
         return _Outcome.SUCCEEDED if self._is_certain(last) else _Outcome.ASSUMED
 
-    def _judge_revision(self, key: bytes, expected: int) -> _Outcome:
-        """Decide whether a key had the expected revision (0: absent), and learn the revision of its last write."""
+    def _infer_from_revision(self, key: bytes, expected: int) -> _Outcome:
+        """Infer whether a key had the expected revision (0: absent), and learn the revision of its last write."""
         if not 0 <= expected < _MAX_REVISION:
             return _Outcome.FAILED
-        last, self._floor = self._last.get(key), max(self._floor, expected)
+        last, self._highest_expected = self._last_writes.get(key), max(self._highest_expected, expected)
         if not last:
             return _Outcome.ASSUMED
         is_certain = self._is_certain(last)
@@ -202,7 +207,7 @@ class WriteInference:
             if last.exists and (is_certain or not last.expected):  # after a creation, the key exists either way
                 return _Outcome.FAILED
             return _Outcome.SUCCEEDED if is_certain else _Outcome.ASSUMED
-        if last.exists and expected > last.floor:
+        if last.exists and expected > last.highest_expected:
             if is_certain:
                 self._revisions[last.step] = expected
             return _Outcome.SUCCEEDED
@@ -213,16 +218,16 @@ class WriteInference:
         return _Outcome.ASSUMED
 
     def _single_key_writes(self, write: Put | DeleteRange) -> list[Put | DeleteRange]:
-        """Resolve a deletion into the keys that are known to exist, or that it names and that may exist."""
+        """Expand a deletion into one for each known key in its range, or for the named key if that may exist."""
         if isinstance(write, Put):
             return [write]
         if not write.range_end:
-            last = self._last.get(write.key)
+            last = self._last_writes.get(write.key)
             return [write] if not last or last.exists or self._outcomes[last.step] == _Outcome.FAILED else []
         has_no_end = write.range_end == b"\0"
         keys = (
             key
-            for key, last in self._last.items()
+            for key, last in self._last_writes.items()
             if last.exists and write.key <= key and (has_no_end or key < write.range_end)
         )
         return [DeleteRange(key) for key in sorted(keys)] or [DeleteRange(write.key)]
@@ -233,13 +238,13 @@ class WriteInference:
         return len(self._outcomes) - 1
 
     def _record(self, step: int, write: Put | DeleteRange, expected: int, *, is_creation: bool) -> None:
-        key, last = write.key, self._last.get(write.key)
+        key, last = write.key, self._last_writes.get(write.key)
         value, lease = (write.value, write.lease) if isinstance(write, Put) else (None, 0)
         if last and last.lease in self._lease_keys:
             self._lease_keys[last.lease].discard(key)
         if lease:
             self._lease_keys.setdefault(lease, set()).add(key)
-        self._last[key] = _LastWrite(step, value is not None, expected, self._floor, lease)
+        self._last_writes[key] = _LastWrite(step, value is not None, expected, self._highest_expected, lease)
         if value and CLOCK_KEYS in key:
             self._clock.add(key, value, step)
         if self.is_wanted(key):
@@ -248,19 +253,19 @@ class WriteInference:
                 self.scratch.write(value)
                 self._scratch_bytes += len(value)
             is_creation = value is not None and (is_creation or bool(last and not last.exists))
-            self._wanted.append((step, key, is_creation, start, -1 if value is None else self._scratch_bytes))
+            self._wanted_writes.append((step, key, is_creation, start, -1 if value is None else self._scratch_bytes))
 
     def finish(self) -> InferredLog:
         """Assign the revisions, and return the writes."""
         is_exact = bytearray()
-        for start, end in pairwise((0, *self._gaps, len(self._outcomes))):  # no count holds across a gap
+        for start, end in pairwise((0, *self._gaps, len(self._outcomes))):  # counting cannot cross a gap
             outcomes, revisions = self._outcomes[start:end], self._revisions[start:end]
-            is_exact += _number_steps(outcomes, revisions)
+            is_exact += _fill_in_revisions(outcomes, revisions)
             self._outcomes[start:end], self._revisions[start:end] = outcomes, revisions
         values = self.scratch.view()
 
         def writes() -> Iterator[LoggedWrite]:
-            for step, key, is_creation, start, end in self._wanted:
+            for step, key, is_creation, start, end in self._wanted_writes:
                 if self._outcomes[step] != _Outcome.FAILED:
                     value = None if end < 0 else values[start:end].tobytes()
                     time_s = self._clock.time_at(step) or self._clock.first_time_s
@@ -280,10 +285,10 @@ class InferredLog:
     clock: RevisionClock
 
 
-def _number_steps(outcomes: bytearray, revisions: array[int]) -> bytearray:
+def _fill_in_revisions(outcomes: bytearray, revisions: array[int]) -> bytearray:
     """Fill in the unknown revisions by counting from the known ones, and return which of them are exact.
 
-    If the count between two known revisions leaves no room for the assumed writes, those are marked as failed.
+    If the certain writes account for all revisions between two known ones, the assumed writes there are marked failed.
     """
     known = [step for step, revision in enumerate(revisions) if revision]
     is_exact = bytearray(len(outcomes))
@@ -291,13 +296,13 @@ def _number_steps(outcomes: bytearray, revisions: array[int]) -> bytearray:
         return is_exact
     for start, end in pairwise(known):
         between = outcomes[start + 1 : end]
-        room = revisions[end] - revisions[start] - 1 - between.count(_Outcome.SUCCEEDED)
-        if room == 0:
+        unexplained = revisions[end] - revisions[start] - 1 - between.count(_Outcome.SUCCEEDED)
+        if unexplained == 0:
             outcomes[start + 1 : end] = between.replace(bytes((_Outcome.ASSUMED,)), bytes((_Outcome.FAILED,)))
-        fits = room in (0, between.count(_Outcome.ASSUMED))
+        count_matches = unexplained in (0, between.count(_Outcome.ASSUMED))
         for step in range(start + 1, end):
             revisions[step] = min(revisions[step - 1] + (outcomes[step] != _Outcome.FAILED), revisions[end])
-            is_exact[step] = fits
+            is_exact[step] = count_matches
         is_exact[start] = True
     is_exact[known[-1]] = True
     for step in range(known[-1] + 1, len(outcomes)):

@@ -50,7 +50,7 @@ Point = AtEnd | AtRevision | AtTime | BeforeDeletion
 
 
 def parse_point(text: str, now: datetime, namespace: str = "") -> Point:
-    """Parse a point. ``now`` is the local time, without a zone; ``namespace`` is the command's only `-n`, if any.
+    """Parse a point. ``now`` is the local time, without a zone. ``namespace`` is the value of `-n`, if given once.
 
     A time without a zone is local, and a time without a date is its most recent occurrence. Raises UsageError.
     """
@@ -82,7 +82,7 @@ def _parse_time(word: str, now: datetime) -> datetime | None:
 
 
 def describe_point(point: Point) -> str:
-    """Say how a point was understood."""
+    """Describe a parsed point, so that the operator can see how `--at` was interpreted."""
     match point:
         case AtEnd():
             return "the end of the WAL"
@@ -96,9 +96,9 @@ def describe_point(point: Point) -> str:
 
 
 def deletion_points(objects: Sequence[str], namespaces: Sequence[str]) -> list[Point]:
-    """Return the points that `recover` uses without `--at`: before the deletion of what it names.
+    """Return the points that `recover` uses without `--at`: the moments before the named objects were deleted.
 
-    That is each `KIND/NAME` or, if there is none, each namespace. Raises UsageError if there is neither.
+    There is one point for each `KIND/NAME` or, if none is given, for each namespace. Raises UsageError without either.
     """
     namespace = namespaces[0] if len(namespaces) == 1 else ""
     named = [

@@ -1,7 +1,7 @@
 """Read one unbroken sequence of committed entries from several copies of the WAL.
 
-The caller fetches each segment that ``next_segment`` names, and passes it to ``feed`` or reports it to ``fail``. A copy
-is read until it ends or is damaged; then another copy continues, if it has more.
+The caller fetches each segment that ``next_segment`` names and passes it to ``feed``, or calls ``fail`` if the fetch
+fails. A copy is read until it ends or is damaged. Reading then continues with another copy that has later entries.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class ForeignWalError(ValueError):
 
 
 class GapError(ForeignWalError):
-    """This copy lacks the next entries, up to ``last_missing``. It can continue once another copy has supplied them."""
+    """This copy lacks the entries up to ``last_missing``. It is read further once another copy has supplied them."""
 
     def __init__(self, first_missing: int, last_missing: int) -> None:
         super().__init__(f"it has a gap: the entries {first_missing} to {last_missing} are missing")
@@ -37,7 +37,7 @@ class EntryConsumer(Protocol):
 
     @property
     def index(self) -> int:
-        """The index of the last entry that it has."""
+        """The Raft index of the last entry that the consumer has."""
 
     @property
     def voter_count(self) -> int:
@@ -47,7 +47,7 @@ class EntryConsumer(Protocol):
         """Return whether a WAL of this member, which begins with these entries, belongs to the cluster."""
 
     def start_wal(self) -> None:
-        """Prepare for the entries of another copy, which may overlap with those that it has."""
+        """Prepare for the entries of another copy, which may overlap with the entries received so far."""
 
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
         """Take the next entry of the current copy. Raises ``ForeignWalError`` or ``InexactError``."""
@@ -64,7 +64,7 @@ class WalSequence:
 
     Attributes:
         used: The copies that have supplied or confirmed an entry, in order.
-        problems: Why each copy could not be used, or not to its end.
+        problems: For each copy that could not be read to its end, the reason.
     """
 
     def __init__(self, sources: Sequence[WalSource], consumer: EntryConsumer) -> None:
@@ -76,14 +76,15 @@ class WalSequence:
         self._source: WalSource | None = None
         self._segments: list[Segment] = []
         self._reader = WalReader()
-        self._finished: WalSource | None = None  # the copy that has most recently been read to its end
-        self._end, self._uncommitted, self._inexact = (0, 0), 0, ""
+        self._finished_source: WalSource | None = None  # the last copy that was read to its end
+        # `_end` is the term and index of the last entry that was read, whether or not it was committed.
+        self._end, self._uncommitted_count, self._inexact_reason = (0, 0), 0, ""
 
     def next_segment(self) -> tuple[WalSource, Segment] | None:
         """Return the segment to fetch next, or None if the sequence has ended."""
-        if not self._segments and not self._inexact:
+        if not self._segments and not self._inexact_reason:
             self._reopen_after_gaps()
-            candidates = sorted(self._sources, key=lambda source: not self._may_belong(source))
+            candidates = sorted(self._sources, key=lambda source: not self._may_be_same_cluster(source))
             self._source = next((source for source in candidates if self._can_continue(source)), None)
             self._segments = list(self._source.segments_from(self._consumer.index)) if self._source else []
             self._reader = WalReader()
@@ -97,11 +98,11 @@ class WalSequence:
         try:
             owner = self._require_owner(content)
             for entry in self._reader.read(content, is_last=is_last and source.kind is not SourceKind.ARCHIVE):
-                self._pass_on(source, entry, owner)
+                self._feed_consumer(source, entry, owner)
             if is_last:
                 self._finish(source, owner)
         except InexactError as error:
-            self._inexact, self._segments = str(error), []
+            self._inexact_reason, self._segments = str(error), []
         except ForeignWalError as error:
             if isinstance(error, GapError):
                 self._gap_ends[source] = error.last_missing
@@ -112,38 +113,40 @@ class WalSequence:
             self._last_read[source] = self._segments.pop(0)
 
     def fail(self, reason: str) -> None:
-        """Give up the current copy at the segment that ``next_segment`` has named."""
+        """Stop reading the current copy at the segment that ``next_segment`` has named."""
         assert self._source is not None
         self.problems[self._source], self._last_read[self._source] = reason, self._segments[0]
         self._segments = []
 
     @property
     def obstacle(self) -> str:
-        """Why the sequence has ended before the WAL does; empty if it has reached the end."""
-        if self._inexact:
-            return self._inexact
+        """Why reading stopped before the end of the WAL; empty if it reached the end."""
+        if self._inexact_reason:
+            return self._inexact_reason
         if not self._sources:
             return "no WAL was found"
-        ahead = [source for source in self._sources if self._is_ahead(source)] if self._finished else self._sources
+        ahead = (
+            [source for source in self._sources if self._is_ahead(source)] if self._finished_source else self._sources
+        )
         return "; ".join(f"{source}: {self._describe_problem(source)}" for source in ahead)
 
     @property
     def end_note(self) -> str:
         """Why there may be writes after the end of the sequence; empty if there are none."""
-        if self._finished and self._finished.kind is SourceKind.ARCHIVE:
+        if self._finished_source and self._finished_source.kind is SourceKind.ARCHIVE:
             return "the archive ends here, and no member's own WAL continues it"
-        if self._uncommitted:
-            entries = pluralize(self._uncommitted, "last write")
+        if self._uncommitted_count:
+            entries = pluralize(self._uncommitted_count, "last write")
             return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
         return self.obstacle
 
     def _reopen_after_gaps(self) -> None:
-        """Let the copies whose gaps have been filled continue, even within the segment that has the gap."""
+        """Make a copy readable again once another has filled its gap. The segment with the gap may be read again."""
         for source, last_missing in list(self._gap_ends.items()):
             if last_missing <= self._consumer.index:
                 del self._gap_ends[source], self._last_read[source], self.problems[source]
 
-    def _may_belong(self, source: WalSource) -> bool:
+    def _may_be_same_cluster(self, source: WalSource) -> bool:
         return source.owner is None or self._consumer.accepts(source.owner)
 
     def _can_continue(self, source: WalSource) -> bool:
@@ -154,17 +157,19 @@ class WalSequence:
             or (source.end and source.end[1] < self._consumer.index)
         ):
             return False
-        if self.used and not self._may_belong(source):
+        if self.used and not self._may_be_same_cluster(source):
             return False
-        return not self._finished or self._finished.kind is SourceKind.ARCHIVE or self._is_ahead(source)
+        return not self._finished_source or self._finished_source.kind is SourceKind.ARCHIVE or self._is_ahead(source)
 
     def _is_ahead(self, source: WalSource) -> bool:
         """Return whether a copy of the same history is known to end later than the one that was read to its end."""
-        assert self._finished is not None
+        assert self._finished_source is not None
         is_related = (
-            self._may_belong(source) if self._finished.kind is SourceKind.ARCHIVE else source.is_peer_of(self._finished)
+            self._may_be_same_cluster(source)
+            if self._finished_source.kind is SourceKind.ARCHIVE
+            else source.is_peer_of(self._finished_source)
         )
-        if source.end is None:  # its last segment is new or damaged, but its name shows how far the others go
+        if source.end is None:  # the last segment is new or damaged, but its name shows where the previous one ends
             return (
                 is_related
                 and source.kind is not SourceKind.ARCHIVE
@@ -183,31 +188,31 @@ class WalSequence:
             )
         return owner
 
-    def _pass_on(self, source: WalSource, entry: RaftEntry, owner: WalOwner) -> None:
+    def _feed_consumer(self, source: WalSource, entry: RaftEntry, owner: WalOwner) -> None:
         self._consumer.feed(entry, owner)
         if entry.raft_index == self._consumer.index:
             self._end = entry.term, entry.raft_index
             if not self.used or self.used[-1] is not source:
                 self.used.append(source)
-                self._finished, self._uncommitted = None, 0
+                self._finished_source, self._uncommitted_count = None, 0
 
     def _finish(self, source: WalSource, owner: WalOwner) -> None:
-        """Decide about the entries at the end of a copy that it does not mark as committed."""
-        counts_all = would_win_election(source, self._sources, self._consumer.voter_count)
+        """Handle a copy's last entries, which it does not mark as committed: use them if other WALs confirm them."""
+        are_all_committed = would_win_election(source, self._sources, self._consumer.voter_count)
         for entry in self._reader.pending:
-            if counts_all or entry.raft_index <= self._consumer.index:
-                self._pass_on(source, entry, owner)
+            if are_all_committed or entry.raft_index <= self._consumer.index:
+                self._feed_consumer(source, entry, owner)
         if not self.used or self.used[-1] is not source:
             raise ForeignWalError(_ENDS_TOO_EARLY)
         left_out = [entry for entry in self._reader.pending if entry.raft_index > self._consumer.index]
         if left_out:
             self._end = left_out[-1].term, left_out[-1].raft_index
-        self._finished, self._uncommitted = source, sum(bool(entry.data) for entry in left_out)
+        self._finished_source, self._uncommitted_count = source, sum(bool(entry.data) for entry in left_out)
 
     def _describe_problem(self, source: WalSource) -> str:
         if source in self.problems:
             return self.problems[source]
-        if not self._may_belong(source):
+        if not self._may_be_same_cluster(source):
             return "it is from another cluster, or from before or after a restore"
         index = self._consumer.index
         if not source.segments_from(index):

@@ -1,8 +1,8 @@
 """Reconstruct the objects of an earlier moment without a backup, from a fresh snapshot and the WAL.
 
-A snapshot has every revision since the last compaction, which is 5 to 10 minutes old. Before that, it has the objects
-that have not changed since. The WAL adds the values that were written within its reach. An object that was deleted or
-changed later, but last written before the WAL begins, has lost its value: only its name is known.
+A snapshot has every revision since the compacted revision, which is 5 to 10 minutes old. For an earlier moment, it has
+only the objects that did not change between that moment and the compaction. The WAL supplies the other objects, if they
+were written after the WAL begins. If an object's value at that moment is older than the WAL, only its name is known.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_
 from orchestrator.kubernetes.registry import read_key
 
 LOST_VALUE = b""
-"""Stands for a value that is gone. Kubernetes stores no empty values."""
+"""Placeholder for a value that cannot be recovered. It is unambiguous, because Kubernetes stores no empty values."""
 
 
 def find_revision(snapshot: ParsedSnapshot, log: InferredLog | None, points: Sequence[Point], prefix: bytes) -> int:
     """Return the revision of the earliest of the points.
 
-    Raises RefusedError if one is outside the snapshot's history and the WAL, and UsageError if one is ambiguous.
+    Raises RefusedError if neither the snapshot nor the WAL covers a point, and UsageError if one is ambiguous.
     """
     compacted, last = max(snapshot.facts.compacted_revision, 1), snapshot.facts.revision
     first = min(compacted, log.first_revision - 1) if log and log.first_revision else compacted
@@ -118,14 +118,14 @@ def state_entries(snapshot: ParsedSnapshot, log: InferredLog | None, revision: i
 
 
 def _logged_values(log: InferredLog, revision: int) -> dict[bytes, bytes]:
-    """Return the value at a revision of each key that the WAL writes and that existed then."""
+    """Return the values that the keys in the WAL had at a revision. Keys that did not exist then are left out."""
     values: dict[bytes, bytes | None] = {}
     for write in log.writes():
         if write.revision <= revision:
             values[write.key] = write.value
         elif write.key not in values:
-            is_only_marked = write.value is not None and is_being_deleted(write.value)
-            # The write that begins a deletion repeats the object, so its value survives there.
-            earlier_value = without_deletion_mark(write.value) if write.value and is_only_marked else LOST_VALUE
+            has_deletion_mark = write.value is not None and is_being_deleted(write.value)
+            # The write that sets the deletion timestamp contains the whole object, so the earlier value can be derived.
+            earlier_value = without_deletion_mark(write.value) if write.value and has_deletion_mark else LOST_VALUE
             values[write.key] = None if write.is_creation else earlier_value
     return {key: value for key, value in values.items() if value is not None}

@@ -1,7 +1,7 @@
 """Apply the entries of a WAL to a snapshot, and check that they belong to it.
 
 A replay always runs to the end of the WAL, or to the first entry that it cannot apply exactly. The state at any
-revision on the way is then read from its history, so later entries also verify earlier ones.
+earlier revision is then read from the replay's history. This way, entries after that revision help to verify it.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOB
 _KUBERNETES_VALUES = (PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b'{"apiVersion"', b'{"kind"')
 _ADD_VOTER, _REMOVE_MEMBER, _ADD_LEARNER = 0, 1, 3  # raftpb.ConfChangeType
 _MAX_FAILED_PUTS = 20
-"""More conditional puts than this in a row do not all fail. See ``Replay._check_overlap``."""
+"""At most this many consecutive conditional puts are assumed to fail. See ``Replay._check_overlap``."""
 _MAX_SEARCHED_ENTRIES = 1000
 """How many entries before the snapshot are searched for an update that expects a revision after it."""
 _MAX_STALE_REVISIONS = 100
@@ -46,8 +46,16 @@ _MAX_STALE_REVISIONS = 100
 
 
 @dataclass(slots=True)
-class _Overlap:
-    """What the entries of one WAL say about the state that they precede."""
+class _OverlapEvidence:
+    """Evidence of whether a WAL has the same history as the state, from the entries that the state already contains.
+
+    Attributes:
+        has_last_put: Whether an entry contains the snapshot's newest write.
+        puts: The number of puts that were seen. A put that cannot fail counts as more than ``_MAX_FAILED_PUTS``.
+        has_later_update: Whether an entry expects a revision that is newer than the snapshot.
+        entries: The number of overlapping entries that were seen.
+        is_checked: Whether the WAL has passed ``Replay._check_overlap``.
+    """
 
     has_last_put: bool = False
     puts: int = 0
@@ -66,8 +74,8 @@ class Replay:
         cluster_id: The cluster whose WAL was applied; empty before the first entry.
         voters: The ids of the members that have a vote.
         side_effects: The accepted requests other than writes of keys, each with its Raft index.
-        updates_checked: The number of Kubernetes updates whose expected revision the replay has made, too.
-        terms: The first index of each term, with that term.
+        updates_checked: The number of Kubernetes updates that expected exactly the revision that the replay computed.
+        terms: The (first Raft index, term) of each term.
     """
 
     base: ParsedSnapshot
@@ -82,10 +90,10 @@ class Replay:
     updates_checked: int = 0
     terms: list[tuple[int, int]] = field(default_factory=list)
     _members: set[str] = field(init=False)
-    _last_in_base: KeyVersion | None = field(init=False)
+    _newest_in_base: KeyVersion | None = field(init=False)
     _root_users: set[bytes] = field(init=False)
     _auth_revision: int = field(init=False)
-    _overlap: _Overlap = field(default_factory=_Overlap)
+    _overlap: _OverlapEvidence = field(default_factory=_OverlapEvidence)
 
     def __post_init__(self) -> None:
         self.machine = StateMachine(self.base, self.scratch)
@@ -94,7 +102,7 @@ class Replay:
         self._members = self.voters | {
             bytes(key).decode("ascii", "replace") for key, _ in database.entries(b"members_removed")
         }
-        self._last_in_base = history.version_at(keys.entries - 1) if keys.entries else None
+        self._newest_in_base = history.version_at(keys.entries - 1) if keys.entries else None
         # An authpb.User has its roles in field 3.
         self._root_users = {
             bytes(name)
@@ -121,7 +129,7 @@ class Replay:
     def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
         """Return whether a WAL's owner is or was a member of this cluster.
 
-        That is also so if the WAL's own ``first_entries`` add the member after the snapshot.
+        A member that joined after the snapshot counts too, if the WAL's own ``first_entries`` add it.
         """
         added = (
             _changed_member(entry)[1]
@@ -139,19 +147,21 @@ class Replay:
 
     def start_wal(self) -> None:
         """Prepare for the entries of another WAL, which may overlap with those that were applied."""
-        self._overlap = _Overlap()
+        self._overlap = _OverlapEvidence()
 
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
-        """Apply the next entry of a WAL, or compare it with the state if that contains it already.
+        """Apply the next entry of a WAL, or compare the entry with the state if it has been applied already.
 
-        Raises ``ForeignWalError`` or ``InexactError``; the state then is that of the previous entry.
+        Raises ``ForeignWalError`` or ``InexactError``, and then leaves the state as it was after the previous entry.
         """
         if entry.raft_index <= self.index:
             self._observe_overlap(entry)
             if entry.raft_index < self.index:
                 return
         require_no_gap(self.index, entry)
-        is_applied = entry.raft_index == self.index and (self.last_entry is not None or self._is_in_base(entry))
+        is_applied = entry.raft_index == self.index and (
+            self.last_entry is not None or self._may_be_applied_in_base(entry)
+        )
         if not self._overlap.is_checked:
             self._check_overlap(entry)
             self.cluster_id = owner.cluster_id
@@ -173,10 +183,10 @@ class Replay:
             self.voters.discard(member)
 
     def _observe_overlap(self, entry: RaftEntry) -> None:
-        last, overlap = self._last_in_base, self._overlap
+        last, overlap = self._newest_in_base, self._overlap
         overlap.entries += 1
         if not self.last_entry and overlap.entries <= _MAX_SEARCHED_ENTRIES:
-            overlap.has_later_update |= self._is_later_update(_decode_or_none(entry))
+            overlap.has_later_update |= self._expects_revision_after_base(_decode_or_none(entry))
         if self.last_entry or overlap.has_last_put or not last or not last.version or entry.kind != NORMAL:
             return
         overlap.has_last_put = last.key in entry.data and last.value in entry.data
@@ -189,8 +199,11 @@ class Replay:
                     1 if request.lease or request.ignore_value or request.ignore_lease else _MAX_FAILED_PUTS + 1
                 )
 
-    def _is_later_update(self, request: Request | None) -> bool:
-        """Return whether a Kubernetes update expects a revision after the snapshot, so that it cannot precede it."""
+    def _expects_revision_after_base(self, request: Request | None) -> bool:
+        """Return whether this is a Kubernetes update that expects a revision newer than the snapshot.
+
+        Such an update cannot be among the entries that led to the snapshot.
+        """
         match request:
             case Txn([(_, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)]):
                 return expected > self.base.facts.revision and value.startswith(_KUBERNETES_VALUES)
@@ -202,7 +215,7 @@ class Replay:
         A restore with the old cluster token repeats the old ids and counts its entries from 1 again. So the WAL must
         also agree with the state at the last entry that both have, and must contain the snapshot's newest write.
         """
-        facts, overlap, last = self.base.facts, self._overlap, self._last_in_base
+        facts, overlap, last = self.base.facts, self._overlap, self._newest_in_base
         term = self.last_entry.term if self.last_entry else facts.term
         if entry.raft_index == self.index:
             is_different = entry != self.last_entry if self.last_entry else bool(term) and entry.term != term
@@ -214,16 +227,17 @@ class Replay:
             raise ForeignWalError("it is from before or after a restore: its entries do not lead to the snapshot")
         overlap.is_checked = True
 
-    def _is_in_base(self, entry: RaftEntry) -> bool:
+    def _may_be_applied_in_base(self, entry: RaftEntry) -> bool:
         """Return whether the snapshot's newest revision may come from the entry at the snapshot's own index.
 
-        etcd 3.5.0 to 3.5.2 can save an index just before they apply its entry. If the entry explains no revision,
-        applying it is right in either case: it is missing, or it had no effect and has none again.
+        etcd 3.5.0 to 3.5.2 can save the consistent index just before applying the entry at that index. If the entry
+        cannot have written the newest revision, applying it is safe: either the snapshot lacks the entry, or the entry
+        had no effect and will have none again.
         """
-        request, last = _decode_or_none(entry), self._last_in_base
+        request, last = _decode_or_none(entry), self._newest_in_base
         if not last or not isinstance(request, Txn | Put | DeleteRange):
             return not isinstance(request, Txn | Put | DeleteRange | LeaseGrant | LeaseRevoke)
-        return any(_may_explain(write, last) for write in _possible_writes(request))
+        return any(_may_have_written(write, last) for write in _possible_writes(request))
 
     def _apply(self, entry: RaftEntry) -> None:
         if entry.kind == CONF_CHANGE:
@@ -247,9 +261,10 @@ class Replay:
             self.clock.add(change.key, change.value, change.mod_revision)
 
     def _check_expected_revision(self, txn: Txn, index: int) -> None:
-        """Check that a Kubernetes update expects a revision that its key has had here, too. Raises ``InexactError``.
+        """Check that a Kubernetes update expects a revision that its key had in the replay. Raises ``InexactError``.
 
-        The API server got that number from the real cluster. After one missing or extra write, nearly all are wrong.
+        The API server read the expected revision from the real cluster. If the replay has one write too few or too
+        many, nearly all later updates fail this check.
         """
         match txn.conditions, txn.success:
             case [(key, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)] if expected and value.startswith(
@@ -258,13 +273,15 @@ class Replay:
                 state = self.machine.get(key)
                 if expected == state.mod_revision:
                     self.updates_checked += 1
-                elif expected > self.machine.revision or (state.version and self._never_had(state.position, expected)):
+                elif expected > self.machine.revision or (
+                    state.version and self._key_never_had_revision(state.position, expected)
+                ):
                     raise InexactError(
                         f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which the "
                         "replay has not made: the snapshot is from another history, or from a member that had diverged"
                     )
 
-    def _never_had(self, position: int, revision: int) -> bool:
+    def _key_never_had_revision(self, position: int, revision: int) -> bool:
         """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""
         history = self.machine.history
         for _ in range(_MAX_STALE_REVISIONS):
@@ -300,7 +317,7 @@ def _possible_writes(operation: Operation) -> Iterable[Put | DeleteRange]:
     return (operation,) if isinstance(operation, Put | DeleteRange) else ()
 
 
-def _may_explain(write: Put | DeleteRange, version: KeyVersion) -> bool:
+def _may_have_written(write: Put | DeleteRange, version: KeyVersion) -> bool:
     if isinstance(write, Put):
         return (
             bool(version.version) and write.key == version.key and (write.ignore_value or write.value == version.value)

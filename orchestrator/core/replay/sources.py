@@ -1,4 +1,4 @@
-"""The places that hold a copy of the WAL, and the choice among them.
+"""Describe the locations that hold a copy of the WAL, and choose among them.
 
 Every member has the same committed entries, so one copy is enough. The others fill its gaps, and show how far the
 cluster got.
@@ -25,7 +25,7 @@ from orchestrator.etcd.wal_reader import WalOwner, read_last_position, read_owne
 FACTS = {"observe/wal.sh": "wal_directory_* wal_files_* wal_head_* wal_tail_*"}
 """The facts that this module reads, by the script that prints them."""
 TAIL_BYTES = 2 << 20
-"""The end of a segment that is searched for its last entry. etcd accepts requests of 1.5 MiB."""
+"""How many bytes at the end of a segment are searched for its last entry. etcd accepts requests of up to 1.5 MiB."""
 _MAX_DIRECTORIES, _MAX_SEGMENTS = 100, 100_000
 _SEGMENT_FILE = re.compile(r"(.*\.wal)(?:\.gz)?(?:\.age)?")
 _KEPT_BY_RUN = re.compile(r"\.kr-([0-9a-z-]+)(?:/|$)")
@@ -53,7 +53,7 @@ class WalSource:
     Attributes:
         host: The master that has the directory; empty for the laptop.
         kind: Whether this is a member's own WAL, one that a restore has set aside, or an archive.
-        owner: Who wrote the last segment; None if that is unknown, as for an encrypted one.
+        owner: The member that wrote the last segment; None if unknown, as when the segment is encrypted.
         end: The term and index of the last entry; None if they are unknown.
         written_s: When the last segment was last written, in seconds since 1970.
     """
@@ -76,7 +76,7 @@ class WalSource:
         return match[1] if match else ""
 
     def segments_from(self, index: int) -> tuple[Segment, ...]:
-        """Return the segments from the one with this entry on. If the entry is just too old, start at the next one."""
+        """Return the segment with this entry and all later ones, or all segments if they start right after it."""
         for wanted in (index, index + 1):
             if earlier := [number for number, segment in enumerate(self.segments) if segment.first_index <= wanted]:
                 return self.segments[earlier[-1] :]
@@ -118,7 +118,7 @@ def _decode(text: str) -> bytes:
 
 
 def in_order_of_preference(sources: Iterable[WalSource]) -> list[WalSource]:
-    """Sort the sources by kind, then the newest run first, then as Raft would elect them."""
+    """Sort by kind, then by the run that kept them (newest first), then by last entry (highest first)."""
     ranked = sorted(sources, key=lambda source: (source.kept_by, source.end or (0, 0), source.written_s), reverse=True)
     return sorted(ranked, key=lambda source: source.kind)
 
@@ -126,7 +126,7 @@ def in_order_of_preference(sources: Iterable[WalSource]) -> list[WalSource]:
 def would_win_election(source: WalSource, sources: Sequence[WalSource], voters: int) -> bool:
     """Return whether this WAL is the most advanced of a quorum of members.
 
-    Such a member would become the leader and commit all its entries. Among them is every acknowledged write ("In
+    Such a member would become the leader and commit all its entries. Those include every acknowledged write ("In
     Search of an Understandable Consensus Algorithm", 5.4.1), even one that no WAL marks as committed yet.
     """
     ends = {peer.owner.member_id: peer.end for peer in sources if peer.is_peer_of(source) and peer.owner and peer.end}
@@ -134,7 +134,7 @@ def would_win_election(source: WalSource, sources: Sequence[WalSource], voters: 
 
 
 def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_revision: int | None) -> str:
-    """Say how much `--at end` would save, judging by the names and ends of the WALs; empty if nothing."""
+    """Describe what `--at end` would save, judging by the WALs' file names and last entries; empty if nothing."""
     index, members = snapshot.consistent_index or 0, {member.id for member in snapshot.members}
     is_archived = any(source.kind is SourceKind.ARCHIVE and source.segments_from(index) for source in sources)
     for source in in_order_of_preference(sources):

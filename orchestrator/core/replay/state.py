@@ -27,20 +27,20 @@ etcd and etcdutl ignore the number, and change it when they open the file. So th
 
 @dataclass(frozen=True, slots=True)
 class ReplayPosition:
-    """A point in a replay: the last Raft entry that counts, and the revision that the state has then."""
+    """A point in a replay: the index of the last Raft entry to include, and the revision after that entry."""
 
     raft_index: int
     revision: int
 
 
 def locate(replay: Replay, point: Point, prefix: bytes, obstacle: str) -> ReplayPosition:
-    """Return the position of a point. ``prefix`` is that of Kubernetes' keys.
+    """Return the position of a point. ``prefix`` is Kubernetes' key prefix, such as `/registry/`.
 
     ``obstacle`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point is
     outside what was replayed, and UsageError if it is ambiguous.
     """
     first, last = replay.base.facts.revision, replay.machine.revision
-    if obstacle and not _is_reached(replay, point):
+    if obstacle and not _is_within_replayed_part(replay, point):
         raise RefusedError(
             f"the replay ends early: {obstacle}; the nearest point is revision {last}", suggest_point(last)
         )
@@ -63,8 +63,11 @@ def locate(replay: Replay, point: Point, prefix: bytes, obstacle: str) -> Replay
     )
 
 
-def _is_reached(replay: Replay, point: Point) -> bool:
-    """Return whether the entries that were not replayed cannot matter. They may hold a later deletion of an object."""
+def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
+    """Return whether the point certainly lies before the entries that were not replayed.
+
+    That is never certain for a deletion, because those entries may delete the same object again.
+    """
     if isinstance(point, AtRevision):
         return point.revision <= replay.machine.revision
     return isinstance(point, AtTime) and point.moment.timestamp() <= (
@@ -85,7 +88,7 @@ def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int
 
 
 def compactions(replay: Replay, raft_index: int) -> list[int]:
-    """Return the snapshot's compacted revision, and then that of each compaction up to an entry."""
+    """Return the snapshot's compacted revision, followed by the revision of each compaction up to a Raft index."""
     later = (
         request.revision
         for index, request in replay.side_effects
@@ -107,7 +110,7 @@ def hash_kv(replay: Replay, revision: int, compacted: int) -> int | None:
 
 
 def _entries(replay: Replay, kept_positions: Iterable[int], compacted: int, revision: int) -> Iterator[memoryview]:
-    """Yield the kept entries up to the compaction, and then all entries up to the revision."""
+    """Yield the entries that survive the compaction, and then all later entries up to ``revision``."""
     history = replay.machine.history
     end = history.position_after(compacted)
     yield from history.entries_at(takewhile(lambda position: position < end, kept_positions))
@@ -115,7 +118,7 @@ def _entries(replay: Replay, kept_positions: Iterable[int], compacted: int, revi
 
 
 def snapshot_buckets(replay: Replay, position: ReplayPosition) -> dict[bytes, Iterable[Pair]]:
-    """Return the buckets that a member's database has at a position. Its members are those of the snapshot."""
+    """Return the buckets that a member's database has at a position. The member list is the base snapshot's."""
     database = replay.base.database
     buckets = {
         name: {bytes(key): bytes(value) for key, value in database.entries(name)}

@@ -24,10 +24,10 @@ from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
 
 CLOCK_KEYS = b"/leases/kube-system/"
-"""Every key that tells the time contains this."""
+"""The keys of all Leases that serve as a clock contain these bytes."""
 _CONTROL_PLANE_LEASE = re.compile(rb"kube-controller-manager|kube-scheduler|(kube-)?apiserver-.*")
-_RENEWAL_S = 15
-"""A time this shortly after the last renewal still counts as inside the WAL. An API server renews every 10 s."""
+_RENEWAL_GRACE_S = 15
+"""A time up to this long after the last renewal still counts as inside the WAL. An API server renews every 10 s."""
 
 
 class RevisionClock:
@@ -35,25 +35,25 @@ class RevisionClock:
 
     def __init__(self) -> None:
         self._revisions, self._times_s = array("Q"), array("d")
-        self._has_control_plane = False
+        self._has_control_plane_lease = False
 
     def add(self, key: bytes, value: bytes, revision: int) -> None:
-        """Record a write if it renews a Lease in kube-system. The control plane's own Leases displace all others."""
+        """Record a write if it renews a Lease in kube-system. Once a control plane Lease is seen, only those count."""
         if CLOCK_KEYS not in key or not value:
             return
         is_control_plane = bool(_CONTROL_PLANE_LEASE.fullmatch(key.rpartition(b"/")[2]))
-        if self._has_control_plane and not is_control_plane:
+        if self._has_control_plane_lease and not is_control_plane:
             return
         with suppress(ObjectError):
             if renewed := read_lease(value).renewed_at_utc:
-                if is_control_plane and not self._has_control_plane:
-                    self._revisions, self._times_s, self._has_control_plane = array("Q"), array("d"), True
+                if is_control_plane and not self._has_control_plane_lease:
+                    self._revisions, self._times_s, self._has_control_plane_lease = array("Q"), array("d"), True
                 if not self._times_s or renewed.timestamp() > self._times_s[-1]:  # the masters' clocks differ a little
                     self._revisions.append(revision)
                     self._times_s.append(renewed.timestamp())
 
     def by_revision(self, revisions: Sequence[int]) -> RevisionClock:
-        """Return a copy for a clock that was filled with ordinals; ``revisions`` has the revision of each ordinal."""
+        """Return a copy that uses revisions, for a clock filled with step numbers. ``revisions`` is indexed by step."""
         clock = copy(self)
         clock._revisions = array("Q", (max(0, revisions[ordinal]) for ordinal in self._revisions))
         return clock
@@ -82,7 +82,7 @@ class RevisionClock:
         earliest_s = self.time_at(first_revision) or self._times_s[0]
         if time_s < earliest_s:
             raise outside_window_error(format_utc(time_s), f"begins at {format_utc(earliest_s)}", first_revision)
-        if time_s > self._times_s[-1] + _RENEWAL_S:
+        if time_s > self._times_s[-1] + _RENEWAL_GRACE_S:
             raise outside_window_error(format_utc(time_s), f"ends at {format_utc(self._times_s[-1])}", last_revision)
         return max(first_revision, self._revisions[bisect_right(self._times_s, time_s) - 1])
 
@@ -100,8 +100,8 @@ class Deletions:
     """Collects when each object's latest deletion began. Call ``add`` with the writes in the order of their revisions.
 
     Attributes:
-        began: The revision that marked or deleted each object, whichever came first.
-        encrypted: The objects whose marking could not be seen, because they are encrypted at rest.
+        began: For each object, the revision that set its deletion timestamp or deleted it, whichever came first.
+        encrypted: The objects that are encrypted at rest, so that their deletion timestamp cannot be read.
     """
 
     began: dict[ObjectKey, int] = field(default_factory=dict)
@@ -115,7 +115,7 @@ class Deletions:
         if (value is None or is_being_deleted(value)) and key not in self._marked:
             self._marked.add(key)
             namespace = ObjectKey("namespaces", "", key.namespace)
-            # An object that goes with its namespace began to be deleted when the namespace did.
+            # If an object is deleted with its namespace, its deletion begins when the namespace's deletion does.
             self.began[key] = self.began[namespace] if namespace in self._marked else revision
         if value is None:
             self._marked.discard(key)
@@ -123,7 +123,7 @@ class Deletions:
     def find(self, point: BeforeDeletion) -> int | None:
         """Return the revision at which the named object's latest deletion began; None if it was not deleted.
 
-        Raises UsageError if the name is ambiguous, and RefusedError if the beginning cannot be seen.
+        Raises UsageError if the name is ambiguous, and RefusedError if encryption hides when the deletion began.
         """
         named = [key for key in self.began if key.name == point.name]
         if not (matches := _matching_keys(point, named)):

@@ -17,7 +17,7 @@ from orchestrator.kubernetes.api_groups import NOT_SERVED
 from orchestrator.kubernetes.registry import ObjectKey
 
 _USUALLY_OWNED = ("controllerrevisions", "endpoints", "endpointslices", "jobs", "pods", "replicasets")
-"""Controllers delete these all the time, and after their owner. Such a deletion is rarely the one to undo."""
+"""Controllers delete these routinely, and also when their owner is deleted. That is rarely the deletion to undo."""
 
 
 class ChangeEntry(Frozen):
@@ -26,7 +26,7 @@ class ChangeEntry(Frozen):
     Attributes:
         revision: The revision of the change, or at which a deletion began; null if the WAL reveals none.
         is_exact: False if the revision may be off by a few.
-        time_utc: The last renewal of a control plane Lease before the change; null if there is none.
+        time_utc: The approximate time of the change, from the renewals of control plane Leases; null if there are none.
         objects: The number of objects that were deleted with a namespace.
         undo: For a deletion, the command that recovers the object.
     """
@@ -47,7 +47,7 @@ class ChangesDocument(Document):
 
     Attributes:
         sources: The directories that were read.
-        notes: What the WAL lacks, such as a gap.
+        notes: Why changes may be missing, such as a gap in the WAL.
     """
 
     kind: Literal["changes"] = "changes"

@@ -14,7 +14,7 @@ Lines = tuple[tuple[str, str], ...]
 
 
 class ReplayDocument(Document):
-    """A snapshot that was made from an older one and from the WAL."""
+    """A snapshot that was built by replaying the WAL onto an older snapshot."""
 
     kind: Literal["snapshot-replay"] = "snapshot-replay"
     path: str
