@@ -55,7 +55,7 @@ is_restored() { # Succeeds if this member runs on the snapshot. Replaces `output
         armed=$(read_fact armed) health=$(read_fact health)
     fi
     if [ -z "$hashes" ]; then
-        output="etcd does not answer yet"
+        output="etcd does not respond yet"
     elif [ -z "$kept" ] || [ -z "$files" ]; then
         output="the lists of its old and new files are not complete"
     elif uses_old_files; then

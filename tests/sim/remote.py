@@ -61,7 +61,7 @@ class SimRemote:
         handler = _find_handler(command, PROBES, UNDO_PROBES, MANUAL_PROBES, PUT_BACK_PROBES)
         self._world.checker.record_command(command.words, self._link.is_planned(command))
         if not await self._wait_until_reachable():
-            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
+            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not respond")
         await asyncio.sleep(LATENCY_S)
         call = ScriptCall(command.argv[1:], values=command.values)
         code = await handler(self._world, self._host, call)
@@ -94,7 +94,7 @@ class SimRemote:
                 self._host.actions.start(batch)
             await self._link.crash()
         if not await self._wait_until_reachable():
-            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer"),)
+            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not respond"),)
         await asyncio.sleep(LATENCY_S)
         if self._world.byzantine and (
             forged := await self._world.byzantine.action_outcomes(self.name, [command for _, command in actions])
@@ -117,7 +117,7 @@ class SimRemote:
         deadline_s = now_s() + sum(action.command.timeout_s for action in batch) + GRACE_S
         while now_s() < deadline_s:
             if not await self._wait_until_reachable():
-                return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer"),)
+                return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not respond"),)
             self._host.actions.start(batch)
             outcomes: list[ActionOutcome] = []
             while outcome := await self._host.actions.join(batch[len(outcomes)].call, JOIN_S):
@@ -136,7 +136,7 @@ class SimRemote:
             await self._link.crash()
         call = self._make_call(attempt, "", Command(()))
         if not await self._wait_until_reachable():
-            return ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer")
+            return ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not respond")
         try:
             content = b"".join([chunk async for chunk in source.chunks(0)])
         except HostReadError as error:
@@ -198,7 +198,7 @@ class SimRemote:
             await self._link.crash()
         self._run = run
         if not await self._wait_until_reachable():
-            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
+            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name} does not respond")
         settled = await self._host.actions.settle(run, attempt, wait_s)
         if self._world.byzantine:
             settled = self._world.byzantine.settle(self.name, settled)

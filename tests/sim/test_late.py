@@ -123,7 +123,7 @@ def test_resume_late_continues_without_late_master() -> None:
     )
     assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
     first, second = (str(session.error) for session in scenario.sessions[:2])
-    assert "does not answer" in first and "master-1 is not started yet" in second
+    assert "does not respond" in first and "master-1 is not started yet" in second
 
 
 BEFORE_THE_START = ("stop.unit.kublr", "stop.processes", "down.last", "down.unit.docker", "keep.aside", "commit.place")

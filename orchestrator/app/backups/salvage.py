@@ -116,7 +116,7 @@ async def salvage(
     finally:
         for host in usable:
             directory.spool.discard(f"{path.stem}-{host}")
-    reasons = "; ".join(f"{host}: {reason}" for host, reason in (failed | unreachable).items()) or "no master answers"
+    reasons = "; ".join(f"{host}: {reason}" for host, reason in (failed | unreachable).items()) or "no master responds"
     advice = "; with --snapshot BACKUP, the WAL is replayed onto that backup" if candidates else ""
     raise OrchestratorError(f"nothing salvaged: {reasons}{advice}", suggest_command("check"))
 

@@ -55,7 +55,7 @@ async def store_secrets_archive(
         if host.name in facts_by_host
     }
     files, failed = await _read_hosts(cluster, directories)
-    failed |= {host.name: "no answer" for host in hosts if host.name not in directories}
+    failed |= {host.name: "no response" for host in hosts if host.name not in directories}
     if not files:
         reasons = "; ".join(f"{host}: {reason}" for host, reason in failed.items())
         raise UnprovenError(

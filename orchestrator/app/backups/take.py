@@ -143,7 +143,7 @@ async def _take_snapshots(
     failed the reason. Raises OrchestratorError if there is no snapshot.
     """
     run, snapshots, facts_by_host = new_run_id(cluster.clock), list[_SpooledSnapshot](), observation.facts_by_host
-    failed = {host: f"no answer: {reason}" for host, reason in observation.reasons.items() if host in parts}
+    failed = {host: f"no response: {reason}" for host, reason in observation.reasons.items() if host in parts}
     for facts in backup_candidates(facts_by_host):
         remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
@@ -158,13 +158,13 @@ async def _take_snapshots(
                 break
     if every:
         tried = {facts.host for facts in backup_candidates(facts_by_host)}
-        failed |= {host: "no answer, or no quorum" for host in parts if host not in tried and host not in failed}
+        failed |= {host: "no response, or no quorum" for host in parts if host not in tried and host not in failed}
     if snapshots:
         return snapshots, failed
     reasons = [f"{host}: {reason}" for host, reason in failed.items()]
     if backup_candidates(facts_by_host):
         raise OrchestratorError(f"backup failed: {'; '.join(reasons)}", suggest_command("check"))
-    raise RefusedError(f"backup failed: {'; '.join(('no member answers', *reasons))}", suggest_command("check"))
+    raise RefusedError(f"backup failed: {'; '.join(('no member responds', *reasons))}", suggest_command("check"))
 
 
 def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledSnapshot]) -> ConsistencyResult:

@@ -46,7 +46,7 @@ async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
         (response,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
         if not response.is_success:
             raise UnreachableError(
-                f"the API server {api.server} does not list its Nodes: {response.status or 'no answer'}"
+                f"the API server {api.server} does not list its Nodes: {response.status or 'no response'}"
             )
         nodes = response.body["items"]
         distribution, guess = guess_from_labels(

@@ -167,7 +167,7 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
         (facts,) = observation.facts_by_host.values()
         return facts
 
-    cluster.reporter.note(f"asking {seed.masters[0].name} for its cluster")
+    cluster.reporter.note(f"discovering the cluster through {seed.masters[0].name}")
     facts_by_distribution = dict(
         zip(DISTROS, await asyncio.gather(*(observe_as(name) for name in DISTROS)), strict=True)
     )

@@ -74,7 +74,7 @@ async def _with_object_counts(
     """Return the evidence with the object counts, and with the objects that have not been renewed since the restore."""
     member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
-        return evidence.model_copy(update={"missing": ("no member answers clients: objects not counted",)})
+        return evidence.model_copy(update={"missing": ("no member responds to clients: objects not counted",)})
     census = KeyCensus(cost.prefix, evidence.revision)
     try:
         await read_live_keys(cluster, member, "counting", census.add)

@@ -83,7 +83,7 @@ class PushSources:
                 return self._remote_source(push.source_host, push.source_path, size_bytes)
         if push.sha256 and (other := await self._from_any_master(push)):
             return other
-        state = "has changed" if remote else "is not available: the host does not answer"
+        state = "has changed" if remote else "is not available: the host does not respond"
         raise HaltedError(f"{push.source_host}: {push.source_path} {state}", suggest_resume(self.plan.run))
 
     async def _open_tool(self) -> PushSource:

@@ -118,7 +118,7 @@ def require_late_allowed(plan: Plan, state: RunState, late: Collection[str]) -> 
     if late and (reason := late_refusal_reason(plan, state.records, late)):
         raise RefusedError(
             f"run {state.run} cannot continue without {join_names(sorted(late))} for now: {reason}; "
-            "resume when all masters answer; for a master that is lost for good, use --without",
+            "resume when all masters respond; for a master that is lost for good, use --without",
             suggest_command("resume", state.run),
         )
 

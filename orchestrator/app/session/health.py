@@ -61,7 +61,7 @@ async def query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> Ha
     try:
         return parse_hash_kv(body)
     except ResponseError:
-        return ResponseError(printable(output.detail or body.strip()[:100] or "no answer"))
+        return ResponseError(printable(output.detail or body.strip()[:100] or "no response"))
 
 
 async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Finding:

@@ -193,7 +193,7 @@ def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote
     remote = cluster.remotes.get(location.host)
     if remote is None:
         cluster.require_masters_connected()
-        raise OrchestratorError(f"{location.host} does not answer", suggest_command("check"))
+        raise OrchestratorError(f"{location.host} does not respond", suggest_command("check"))
     return remote
 
 

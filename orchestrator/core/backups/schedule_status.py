@@ -275,7 +275,7 @@ def status_lines(
         if wal := status.wal:
             texts = (wal.summary, *map(describe_gap, wal.gaps), wal.failure)
             lines.append((f"{status.host} WAL", "; ".join(filter(None, texts))))
-    lines += [(host, f"no answer: {reason}") for host, reason in unreachable.items()]
+    lines += [(host, f"no response: {reason}") for host, reason in unreachable.items()]
     return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
 
 
@@ -307,7 +307,7 @@ def nagios_result(
     If one master has a problem while another has a fresh backup, the result is a warning.
     """
     ages = [status.age_s for status in master_statuses if status.age_s is not None]
-    no_answer = f"no answer from {', '.join(unreachable)}"
+    no_answer = f"no response from {', '.join(unreachable)}"
     if not master_statuses:
         reason = f"{no_answer}; no schedule was found elsewhere" if unreachable else "no master has a schedule"
         return NagiosResult(f"ETCD BACKUP UNKNOWN - {reason}", 3)
@@ -316,7 +316,7 @@ def nagios_result(
         return NagiosResult(f"ETCD BACKUP CRITICAL - {reason}", 2)
     newest_age_s = min(ages)
     problem_hosts = [status.host for status in master_statuses if status.has_problem] + [
-        f"{host} (no answer)" for host in unreachable
+        f"{host} (no response)" for host in unreachable
     ]
     if newest_age_s > critical_after_s:
         code = 2

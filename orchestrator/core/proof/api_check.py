@@ -194,7 +194,7 @@ def server_failures(plan: Plan, responses: Sequence[ApiServerResponses]) -> tupl
 def _unavailable_servers(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
     for server in responses:
         if not server.is_ready and not server.unasked and not server.fault:
-            problem = f"its API server is not ready: {server.readyz or 'no answer'}"
+            problem = f"its API server is not ready: {server.readyz or 'no response'}"
             yield ApiFailure(host=server.host, what=problem, remedy=_READ_LOG_REMEDY, kubectl=_SHOW_READY)
         elif server.fault:
             problem = f"its API server does not respond: {server.fault}"

@@ -16,7 +16,7 @@ def explain_no_response(fatal_log_line: str) -> str:
     ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
     """
     message = " ".join(_extract_message(fatal_log_line[:_MAX_LINE_CHARS]).split())
-    return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no answer on the peer port yet"
+    return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no response on the peer port yet"
 
 
 def _extract_message(line: str) -> str:

@@ -110,7 +110,7 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     """
     worker, worker_output = host_outputs[0]
     if worker_output.failure:
-        return ProbeVerdict(ProbeAnswer.NO, {worker: "no answer yet"})
+        return ProbeVerdict(ProbeAnswer.NO, {worker: "no response yet"})
     if worker_output.exit_code != 0:
         return ProbeVerdict(ProbeAnswer.NO, {worker: worker_output.text.strip() or "not restarted yet"})
     restarted_at_s = to_int((worker_output.text.split() or [""])[-1])

@@ -68,7 +68,7 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     yield "HashKV", str(served.hash_kv)
     yield "content", f"{pluralize(snapshot.live_keys, 'key')}, {format_size(snapshot.size_bytes)}"
     restore_time, start_time = format_duration(rehearsal.restore_s), format_duration(rehearsal.start_s)
-    yield "time", f"{restore_time} to restore, {start_time} until etcd answered"
+    yield "time", f"{restore_time} to restore, {start_time} until etcd responded"
     if rehearsal.is_good:
         manual, aided = format_duration(rehearsal.manual_outage_s), format_duration(rehearsal.aided_outage_s)
         yield "outage", f"about {manual} in a real restore ({aided} if aided), on masters this fast"

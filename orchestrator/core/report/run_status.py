@@ -171,7 +171,7 @@ def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], unreachable:
         for names in by_holder.values()
     ]
     unreachable_hosts = [host for host in hosts if host in unreachable]
-    return (*lines, f"{join_names(unreachable_hosts)}: no answer") if unreachable_hosts else tuple(lines)
+    return (*lines, f"{join_names(unreachable_hosts)}: no response") if unreachable_hosts else tuple(lines)
 
 
 def _describe_holder(claims: Sequence[Claim]) -> str:

@@ -17,7 +17,7 @@ fi
 if [ -z "$reason" ]; then
     # Keep only the text between the quotes after `err=`.
     error=$(fatal_log_line kube-apiserver "$starts" | sed 's/.*err=[\\"]*//; s/[\\"].*//')
-    if [ -n "$error" ]; then reason="it has ended: $error"; else reason="no answer"; fi
+    if [ -n "$error" ]; then reason="it has exited: $error"; else reason="no response"; fi
 fi
 echo "the API server on port $port is not ready: $reason"
 exit 1

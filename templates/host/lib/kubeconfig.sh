@@ -23,7 +23,7 @@ why_unusable() { # Prints why the kubeconfig cannot be used to log in, or nothin
             { echo "$kubeconfig has more than one $section"; return; }
     done
     if [ "$(kubeconfig_value insecure-skip-tls-verify)" = true ]; then
-        echo "$kubeconfig does not check who answers (insecure-skip-tls-verify)"
+        echo "$kubeconfig does not verify the server (insecure-skip-tls-verify)"
     elif [ -n "$(kubeconfig_file client-certificate)" ] && [ -n "$(kubeconfig_file client-key)" ]; then
         return 0
     elif [ -n "$(kubeconfig_token)" ]; then

@@ -14,7 +14,7 @@ node_facts() {
     runtimes_with_stored_pods | fact pods_ran_on
     # kubelet's health port is 127.0.0.1:10248, or 0100007F:2808 in hex (Kubernetes, KubeletConfiguration, healthzPort).
     if command -v curl >/dev/null && grep -qE '^ *[0-9]+: 0100007F:2808 [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp; then
-        { curl -q --silent --noproxy '*' --max-time 3 http://127.0.0.1:10248/healthz || echo "no answer"; } | fact kubelet_health
+        { curl -q --silent --noproxy '*' --max-time 3 http://127.0.0.1:10248/healthz || echo "no response"; } | fact kubelet_health
     fi
 }
 # print_if_hung NAME SOCKET COMMAND...: prints NAME if its unit is active but COMMAND takes over 7 s. A runtime that is

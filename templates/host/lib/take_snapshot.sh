@@ -34,7 +34,7 @@ else
     # A member that started without a quorum accepts connections but never responds. 28 is a timeout.
     fetch_s=20
     fetch GET "$client_url/version" "$client_address" "$client_ca" "$client_cert" "$client_key" >/dev/null 2>&1
-    [ $? != 28 ] || { echo "the member at $client_url does not answer: it may have lost its quorum"; exit 1; }
+    [ $? != 28 ] || { echo "the member at $client_url does not respond: it may have lost its quorum"; exit 1; }
     fetch_s=1500
     save_with_gateway "$client_cert" "$client_key"
     [ -s "$safety.part" ] || save_with_gateway "$peer_cert" "$peer_key" # CLIENT_CERT may be valid only for a server.

@@ -7,4 +7,4 @@ until [ -n "$(query_peer /members)" ] || [ "$tries_left" -le 0 ]; do
     tries_left=$((tries_left - 1))
     sleep 0.3
 done
-[ "$tries_left" -gt 0 ] || echo "no answer yet: the next master starts meanwhile"
+[ "$tries_left" -gt 0 ] || echo "no response yet: the next master starts meanwhile"

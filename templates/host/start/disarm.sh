@@ -7,7 +7,7 @@
 {% include "host/lib/act.sh" %}
 {% include "host/lib/query_peer.sh" %}
 if [ -e "$data/restore.db" ]; then
-    [ -n "$(query_peer /members)" ] || refuse "the member on this host does not answer: it may be restoring again"
+    [ -n "$(query_peer /members)" ] || refuse "the member on this host does not respond: it may be restoring again"
     mv "$data/restore.db" "$data/restore.db.kr-$RUN" || exit 1
     sync "$data" || exit 1
 fi

@@ -234,7 +234,7 @@ class RealCluster:
             try:
                 return holds()
             except LabError as error:
-                log_progress(f"no answer yet: {str(error).splitlines()[-1]}")
+                log_progress(f"no response yet: {str(error).splitlines()[-1]}")
                 return False
 
         wait(holds_without_error, what, within_s)

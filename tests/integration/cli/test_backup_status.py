@@ -29,5 +29,5 @@ def test_unreachable_master_is_reported_to_prometheus_and_nagios(tmp_path: Path)
     result = subprocess.run(
         [sys.executable, "-m", "orchestrator", *words], env=environment, capture_output=True, text=True, check=False
     )
-    assert (result.returncode, "UNKNOWN - no answer from master-1" in result.stdout) == (3, True), result
+    assert (result.returncode, "UNKNOWN - no response from master-1" in result.stdout) == (3, True), result
     assert 'etcd_backup_master_up{cluster="prod-1",host="master-1"} 0\n' in metrics.read_text()

@@ -107,7 +107,7 @@ def test_hung_cluster_stops_at_time_limit(snapshot: Path, tmp_path: Path) -> Non
     words = argv("verify", file, "--time-limit", "3s")
     result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
     assert result.returncode == 4
-    assert "no answer within 3s" in result.stdout
+    assert "no response within 3s" in result.stdout
     assert leftover_files(home) == []
 
 

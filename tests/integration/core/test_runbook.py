@@ -225,7 +225,7 @@ FACTS = {
     ("changed", "expected"),
     [
         ({}, "yes, cluster id 8d5f1b0c"),
-        ({"hashkv": ""}, "NO: etcd does not answer yet"),
+        ({"hashkv": ""}, "NO: etcd does not respond yet"),
         ({"kept": ""}, "NO: the lists of its old and new files are not complete"),
         ({"files": FACTS["kept"]}, "NO: it still runs on the old data"),
         ({"armed": "restore.db"}, "NO: restore.db is still in the data volume"),

@@ -264,7 +264,7 @@ def test_token_is_used_but_never_passed_as_argument(host: FakeHost, server: Serv
         (("username: a", "password: b"), "has neither a client certificate nor a token"),
         (
             (f"token: {TOKEN}", "insecure-skip-tls-verify: true"),
-            "does not check who answers (insecure-skip-tls-verify)",
+            "does not verify the server (insecure-skip-tls-verify)",
         ),
         ((f"token: {TOKEN}x",), "may not list nodes"),
     ],

@@ -259,7 +259,7 @@ def test_api_server_is_ready_on_any_address(client_host: FakeHost, server: Serve
         == 0
     )  # any address will do
     result = client_host.look("api/is_ready.sh", port=1, starts="", addresses=("127.0.0.1",))
-    assert (result.returncode, result.stdout) == (1, "the API server on port 1 is not ready: no answer\n")
+    assert (result.returncode, result.stdout) == (1, "the API server on port 1 is not ready: no response\n")
 
 
 class NotReady(Echo):

@@ -121,4 +121,4 @@ def test_snapshot_over_tls_with_curl_or_openssl(host: FakeHost, tmp_path: Path, 
 def test_no_snapshot_is_requested_from_unresponsive_member(host: FakeHost) -> None:
     host.program("curl", "exit 28")
     result = host.act("safeguard/take.sh", **client_values("http://127.0.0.1:1"))
-    assert (result.returncode, "does not answer" in result.stdout) == (1, True)
+    assert (result.returncode, "does not respond" in result.stdout) == (1, True)

@@ -55,5 +55,5 @@ def test_printable_replaces_control_characters() -> None:
 
 
 def test_multiple_messages_get_one_line_each() -> None:
-    assert one_per_line("stop", ["m1: no answer"]) == "stop: m1: no answer"
-    assert one_per_line("stop", ["m1: no answer", "m2: no answer"]) == "stop:\n  m1: no answer\n  m2: no answer"
+    assert one_per_line("stop", ["m1: no response"]) == "stop: m1: no response"
+    assert one_per_line("stop", ["m1: no response", "m2: no response"]) == "stop:\n  m1: no response\n  m2: no response"

@@ -66,7 +66,7 @@ def test_barrier_shows_reasons(reporter: LiveReporter, clock: ManualClock) -> No
 def test_long_reason_is_truncated_to_line(reporter: LiveReporter) -> None:
     with reporter:
         reporter.phase("start", "start", ("master-1",))
-        reporter.step("master-1", "start.services/master-1", "waiting", "no answer on the peer port yet " * 5)
+        reporter.step("master-1", "start.services/master-1", "waiting", "no response on the peer port yet " * 5)
         lines = _screen(reporter)
     assert len(lines) == 2
     assert len(lines[1]) == 78  # the echo of Ctrl-C fits behind it

@@ -84,10 +84,10 @@ def test_reasons_are_printed_on_change_at_most_every_ten_seconds(screen: Screen)
     screen.lines()
     lines: list[str] = []
     for second in range(25):
-        reporter.step("master-1", "start.services/master-1", "waiting", "no answer" if second < 3 else "no quorum")
+        reporter.step("master-1", "start.services/master-1", "waiting", "no response" if second < 3 else "no quorum")
         lines += screen.tick(1)
     assert lines == [
-        "03:10:00Z master-1 start.services waiting: no answer",
+        "03:10:00Z master-1 start.services waiting: no response",
         "03:10:10Z master-1 start.services waiting: no quorum",
     ]
 

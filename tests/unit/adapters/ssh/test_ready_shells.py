@@ -33,7 +33,7 @@ class Host:
 
     async def start(self) -> Any:
         if self.unreachable:
-            raise SshError(Failure.UNREACHABLE, "no answer")
+            raise SshError(Failure.UNREACHABLE, "no response")
         self.started.append(FakeShell())
         return self.started[-1]
 

@@ -37,7 +37,7 @@ def preflight(failure: Failure, *, all_must_answer: bool) -> PreflightResult:
     opened: dict[str, Remote | Output] = {
         "master-1": cast(Remote, Recorded()),
         "master-2": Output(None, failure=failure, detail="no route"),
-        "worker-1": Output(None, failure=Failure.UNREACHABLE, detail="no answer in time"),
+        "worker-1": Output(None, failure=Failure.UNREACHABLE, detail="no response in time"),
     }
     cluster = Cluster(inventory(2, 1), KUBLR, scripts(), connections(opened), SystemClock(), cast(Reporter, Quiet()))
     return asyncio.run(run_preflight(cluster, None, frozenset(), all_must_answer=all_must_answer))

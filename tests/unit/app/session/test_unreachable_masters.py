@@ -55,7 +55,7 @@ async def test_salvage_continues_with_other_masters(tmp_path: Path) -> None:
 
 async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
     store = BackupDirectory(tmp_path)
-    with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no answer: login refused"):
+    with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no response: login refused"):
         await back_up(
             cluster(), store, store.spool, all_masters=False, keep_count=None, keep_days=None, packing=CodecOptions()
         )
@@ -65,13 +65,13 @@ async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
     class NoTimers:
         async def query(self, command: Command) -> Output:
             if command.argv[0] == "observe/timer.sh":
-                return Output(None, failure=Failure.TIMEOUT, detail="no answer in time")
+                return Output(None, failure=Failure.TIMEOUT, detail="no response in time")
             return Output(0, facts_text(recorded("master")).encode())
 
     single_master = replace(
         cluster(), inventory=builders.inventory(1, 0), connections=Connections({"master-1": cast(Remote, NoTimers())})
     )
-    with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
+    with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no response in time"):
         await plan_schedule(single_master, None, Path("prod-1.yml"))
 
 

@@ -232,8 +232,8 @@ LIMITS = {"warn_after_s": 2 * HOUR, "critical_after_s": 4 * HOUR}
         ((master_schedule(),), {"master-3": "timeout"}, 1, "problems on master-3"),
         ((master_schedule(good_s=None),), {}, 2, "no master has a good backup"),
         ((), {}, 3, "no master has a schedule"),
-        ((), {"master-1": "timeout", "master-2": "timeout"}, 3, "UNKNOWN - no answer from master-1, master-2"),
-        ((master_schedule(good_s=None),), {"master-2": "timeout"}, 2, "no answer from master-2; no other master has"),
+        ((), {"master-1": "timeout", "master-2": "timeout"}, 3, "UNKNOWN - no response from master-1, master-2"),
+        ((master_schedule(good_s=None),), {"master-2": "timeout"}, 2, "no response from master-2; no other master has"),
     ],
 )
 def test_nagios_code_and_message(
@@ -263,7 +263,7 @@ def test_prometheus_metrics_have_help_and_type() -> None:
 def test_status_lines_show_failures_and_unreachable_masters() -> None:
     lines = dict(status_lines(backup_statuses((master_schedule(last="failed no space"),)), {"master-2": "timeout"}))
     assert lines["master-1"] == "prod-1-x, 1h old, 5 B, took 2s; last attempt: failed no space"
-    assert lines["master-2"] == "no answer: timeout"
+    assert lines["master-2"] == "no response: timeout"
 
 
 @pytest.mark.parametrize(

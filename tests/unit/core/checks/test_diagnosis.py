@@ -68,8 +68,8 @@ def test_diverged_member_gets_a_join_command(facts):
 
 
 def test_no_member_is_blamed_without_a_majority():
-    assert "no majority" in diagnosis(masters(quorum=True), *hash_findings(1, 2, ResponseError("no answer")))[0]
-    assert [finding.checked for finding in hash_findings(1, 1, ResponseError("no answer"))] == [False]
+    assert "no majority" in diagnosis(masters(quorum=True), *hash_findings(1, 2, ResponseError("no response")))[0]
+    assert [finding.checked for finding in hash_findings(1, 1, ResponseError("no response"))] == [False]
 
 
 def test_large_databases_are_compared_only_on_request():

@@ -58,7 +58,7 @@ def test_stopped_kubelet_is_reported(state: str, severity: Severity, remedy: str
 
 
 def test_hung_kubelet_is_reported() -> None:
-    (finding,) = run_check(health="no answer")
+    (finding,) = run_check(health="no response")
     assert (finding.name, finding.remedy) == ("kubelet-down", "systemctl restart kubelet.service")
 
 

@@ -530,7 +530,7 @@ def test_members_agree_at_round_revision() -> None:
 @pytest.mark.parametrize(
     ("other", "answer", "reason"),
     [
-        (agreement_output(), ProbeAnswer.NO, "no answer on the peer port yet"),
+        (agreement_output(), ProbeAnswer.NO, "no response on the peer port yet"),
         (agreement_output(hash_kv(2000), healthy=False), ProbeAnswer.NO, "no quorum yet"),
         (agreement_output(hash_kv(2000), armed="restore.db"), ProbeAnswer.NO, "restore.db is still in the data volume"),
         (agreement_output(hash_kv(2000, 43)), ProbeAnswer.NO, "its HashKV at revision 2000 is 43"),

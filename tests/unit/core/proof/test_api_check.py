@@ -88,7 +88,7 @@ NO_RENEWAL = {"renewed": tuple(NODES)[:-1]}
 @pytest.mark.parametrize(
     ("first", "others", "fault"),
     [
-        ({"readyz": ""}, {}, "master-1: its API server is not ready: no answer"),
+        ({"readyz": ""}, {}, "master-1: its API server is not ready: no response"),
         ({"readyz": "etcd failed"}, {}, "master-1: its API server is not ready: etcd failed"),
         ({"fault": "no list of nodes (HTTP 500)"}, {}, "master-1: its API server does not respond: no list of nodes"),
         ({"renewed": ()}, {}, "master-1: its watch does not deliver the lease renewals of master-1, master-2"),

@@ -28,4 +28,4 @@ def test_other_lines_are_shown_verbatim() -> None:
     line = "2026-12-18 18:43:54.796 C | etcdmain: cannot listen on 10.0.0.1:2380"
     assert explain_no_response(f"{line}\n") == f"etcd has exited: {line}"
     assert len(explain_no_response("x" * 5000)) < MAX_REASON_CHARS + 20
-    assert explain_no_response("") == "no answer on the peer port yet"
+    assert explain_no_response("") == "no response on the peer port yet"

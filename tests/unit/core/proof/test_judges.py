@@ -180,7 +180,7 @@ def test_node_not_ready_since_restart(output: Output, expected: str) -> None:
 @pytest.mark.parametrize(
     ("since", "expected"),
     [
-        (Output(None, failure=Failure.UNREACHABLE), "no answer yet"),
+        (Output(None, failure=Failure.UNREACHABLE), "no response yet"),
         (Output(1, b"not rebooted yet\n"), "not rebooted yet"),
         (Output(1), "not restarted yet"),
     ],

@@ -64,7 +64,7 @@ def test_idle_cluster_at_snapshot_revision() -> None:
 
 
 def test_unresponsive_member_is_waited_for() -> None:
-    assert judge_with(hashkv="", hashkv_now="") == (ProbeAnswer.NO, "no answer on the peer port yet")
+    assert judge_with(hashkv="", hashkv_now="") == (ProbeAnswer.NO, "no response on the peer port yet")
 
 
 @pytest.mark.parametrize(

@@ -32,10 +32,10 @@ def test_unreachable_member_and_unexpected_member_id(printed: Printed) -> None:
 
 
 def test_unreadable_evidence_shows_reason(printed: Printed) -> None:
-    sample = Evidence(revision=REVISION, snapshot_keys=3, missing=("master-1: no answer",))
+    sample = Evidence(revision=REVISION, snapshot_keys=3, missing=("master-1: no response",))
     text = printed(print_evidence, restored_state(SNAPSHOT), sample)
-    assert "not read  master-1: no answer" in text
-    assert evidence_lines(sample) == (("not read", "master-1: no answer"),)
+    assert "not read  master-1: no response" in text
+    assert evidence_lines(sample) == (("not read", "master-1: no response"),)
 
 
 def test_long_resource_list_is_truncated() -> None:

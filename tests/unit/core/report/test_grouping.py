@@ -46,19 +46,19 @@ def finding(host: str, what: str, severity: Severity = Severity.WARN) -> Finding
 
 
 def test_identical_findings_are_grouped(printed: Printed) -> None:
-    text = printed(print_findings, [finding(name, "no answer") for name in WORKERS], WORKERS, width=120)
+    text = printed(print_findings, [finding(name, "no response") for name in WORKERS], WORKERS, width=120)
     assert len(text.splitlines()) < 8
     assert "worker-3 and 197 more" in text
     assert "200 warnings; 0 of 200 hosts are fine." in text
 
 
 def test_warnings_are_truncated_but_blockers_are_not(printed: Printed) -> None:
-    warnings = [finding(name, f"{name}: no answer") for name in WORKERS]
+    warnings = [finding(name, f"{name}: no response") for name in WORKERS]
     text = printed(print_findings, warnings, width=200)
-    assert text.count("no answer") == 10
+    assert text.count("no response") == 10
     assert "190 more" in text and "--json shows all" in text
-    blockers = [finding(name, f"{name}: no answer", Severity.BLOCK) for name in WORKERS]
-    assert printed(print_findings, blockers, width=200).count("no answer") == 200
+    blockers = [finding(name, f"{name}: no response", Severity.BLOCK) for name in WORKERS]
+    assert printed(print_findings, blockers, width=200).count("no response") == 200
 
 
 def test_status_shows_repeated_reason_once(printed: Printed) -> None:

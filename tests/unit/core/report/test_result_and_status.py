@@ -174,5 +174,5 @@ def test_status_json() -> None:
 def test_unreachable_masters_are_listed() -> None:
     assert holder_lines(["master-1", "master-2"], {}, ["master-2", "worker-1"]) == (
         "master-1: not held",
-        "master-2: no answer",
+        "master-2: no response",
     )

@@ -58,7 +58,7 @@ def test_unreachable_master_is_reported_as_unknown():
     del records["master-3"]
     assert down_lines(still_down(restore, records)) == (
         "master-1, master-2: API server, controller-manager, scheduler",
-        "master-3: unknown (no answer); the run may have stopped etcd, the API server and the controllers",
+        "master-3: unknown (no response); the run may have stopped etcd, the API server and the controllers",
     )
 
 

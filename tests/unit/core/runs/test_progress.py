@@ -159,7 +159,7 @@ UNMET_PRECONDITION = StepResult.from_failed_probe(
     step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "restore.db is not there"})
 )
 LATE = StepResult.from_failed_probe(
-    step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "no answer yet"}), ActionOutcome(ActionResult.DONE, 0)
+    step(), ProbeVerdict(ProbeAnswer.NO, {"master-1": "no response yet"}), ActionOutcome(ActionResult.DONE, 0)
 )
 WRONG = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.WRONG, {"master-1": "another hash"}))
 
