@@ -63,8 +63,6 @@ def fleet(
     """
 
     def work() -> None:
-        import asyncio
-
         from orchestrator.adapters.config.fleet_file import load_fleet
         from orchestrator.adapters.screen.reporters import make_reporter
         from orchestrator.app.fleet import dispatch
@@ -78,11 +76,10 @@ def fleet(
         fleet_action = cast("FleetAction", action)
         clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
         limit_s = parse_seconds(time_limit) if time_limit else FLEET_JOB_S
-        tasks = dispatch.build_tasks(fleet_action, clusters, etcd, file.parent if scheduler else None)
-        executor = dispatch.dask_executor(scheduler) if scheduler else dispatch.local_executor(fleet_action)
-        max_jobs = jobs or (len(tasks) if scheduler else dispatch.default_job_count(fleet_action))
         with make_reporter(quiet=quiet) as reporter:
-            results = asyncio.run(dispatch.run_tasks(tasks, executor, max_jobs, limit_s, reporter))
+            results = dispatch.run_action(
+                fleet_action, file, clusters, reporter, etcd=etcd, scheduler=scheduler, jobs=jobs, limit_s=limit_s
+            )
         _print_results(fleet_action, sort_worst_last(results), junit, as_json=as_json)
         if error := dispatch.fleet_error(results):
             raise error

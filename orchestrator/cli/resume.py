@@ -85,20 +85,14 @@ def restart_workers(
 
     Example: orchestrator restart-workers -i cluster.yml
     """
-    from orchestrator.app.runs import execute, workers
+    from orchestrator.app.runs import execute
 
     async def work() -> None:
         async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-            unfinished = await workers.find_run_awaiting_workers(cluster)
-            if unfinished:
-                completed = await execute.resume(
-                    cluster, unfinished.run, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
-                )
-            else:
-                workers_plan = await workers.plan_workers(workers.with_restart_policy(cluster, restart))
-                await confirm_plan(cluster, workers_plan, confirm, verbose)
-                completed = await execute.run_plan(cluster, workers_plan)
+            completed = await execute.restart_workers(
+                cluster, restart, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
+            )
         print_run_result(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)

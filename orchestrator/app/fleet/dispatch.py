@@ -26,6 +26,25 @@ CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
 
 
+def run_action(
+    action: FleetAction,
+    fleet_file: Path,
+    clusters: Iterable[FleetCluster],
+    reporter: Reporter,
+    *,
+    etcd: Path | None,
+    scheduler: str,
+    jobs: int | None,
+    limit_s: float,
+) -> list[ClusterResult]:
+    """Run the action on every cluster: on the workers of a Dask ``scheduler``, or else in local processes."""
+    if scheduler:
+        tasks = build_tasks(action, clusters, etcd, fleet_file.parent)
+        return asyncio.run(run_tasks(tasks, dask_executor(scheduler), jobs or len(tasks), limit_s, reporter))
+    tasks = build_tasks(action, clusters, etcd)
+    return asyncio.run(run_tasks(tasks, local_executor(action), jobs or default_job_count(action), limit_s, reporter))
+
+
 def build_tasks(
     action: FleetAction, clusters: Iterable[FleetCluster], etcd: Path | None, fleet_directory: Path | None = None
 ) -> tuple[ClusterTask, ...]:
@@ -116,7 +135,7 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
     except ValueError:
         error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
     except TimeoutError:
-        error = UnreachableError(f"no answer within {format_duration(limit_s)}")
+        error = UnreachableError(f"no response within {format_duration(limit_s)}")
     except TaskLostError as lost:
         error = OrchestratorError(str(lost))
     return ClusterResult(

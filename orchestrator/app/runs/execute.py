@@ -39,6 +39,7 @@ from orchestrator.app.session.terminal import ask
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.workers import disrupts_more
+from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.report.run_report import AttemptResult
@@ -266,7 +267,7 @@ async def _with_evidence(
     if responses:
         served, evidence = await judge_with_recounts(cluster, verified_plan, responses, proof, evidence)
     if served and unresponsive:
-        reason = f"pods with old watches on {join_names(unresponsive)}: no answer"
+        reason = f"pods with old watches on {join_names(unresponsive)}: no response"
         served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
     if served and served.failures:
         with contextlib.suppress(OSError):
@@ -339,3 +340,12 @@ async def resume(
         past=state.events,
         stored=loaded.plan,
     )
+
+
+async def restart_workers(cluster: Cluster, policy: str, *, confirm: Callable[[Plan], Awaitable[None]]) -> CompletedRun:
+    """Resume the restore that still has workers to restart. If there is none, restart all workers with ``policy``."""
+    if unfinished := await find_run_awaiting_workers(cluster):
+        return await resume(cluster, unfinished.run, confirm=confirm)
+    plan = await plan_workers(with_restart_policy(cluster, policy))
+    await confirm(plan)
+    return await run_plan(cluster, plan)
