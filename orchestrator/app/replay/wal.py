@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING
 
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.replay.reading import EntryConsumer, WalSequence
 from orchestrator.core.replay.sources import Segment, WalSource, parse_wal_listing
 from orchestrator.core.text import printable
@@ -24,6 +26,9 @@ from orchestrator.ports import Reporter
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
+
+MAX_LISTING_BYTES = 32 << 20
+"""The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,21 +93,12 @@ async def open_wal(directories: Sequence[Path], reporter: Reporter, cluster: Clu
 async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[list[WalSource], dict[str, str]]:
     """Return the copies of the WAL on these masters, and the reason for each master that could not list them."""
     scripts = {
-        host: Script(
-            file="observe/wal.sh",
-            values={
-                "data": etcd.data,
-                "member": etcd.member_path,
-                "wal": etcd.wal_dir,
-                "state": cluster.inventory.host(host).paths.state,
-                "cluster": cluster.inventory.cluster,
-            },
-        )
+        host: Script(file="observe/wal.sh", values=wal_locations(cluster, host, etcd))
         for host, facts in facts_by_host.items()
         if (etcd := facts.member.config)
     }
     outputs = await asyncio.gather(
-        *(cluster.query(host, script, _MAX_LISTING_BYTES) for host, script in scripts.items())
+        *(cluster.query(host, script, MAX_LISTING_BYTES) for host, script in scripts.items())
     )
     sources: list[WalSource] = []
     unread = {host: "its etcd configuration cannot be read" for host in facts_by_host if host not in scripts}
@@ -113,5 +109,12 @@ async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) ->
     return sources, unread
 
 
-_MAX_LISTING_BYTES = 32 << 20
-"""The size limit for one master's listing. The tail of each WAL takes up to 2.7 MiB of it, if it is incompressible."""
+def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig) -> ScriptValues:
+    """Return the input of `observe/wal.sh`: where a master may have copies of the WAL."""
+    return {
+        "data": etcd.data,
+        "member": etcd.member_path,
+        "wal": etcd.wal_dir,
+        "state": cluster.inventory.host(host).paths.state,
+        "cluster": cluster.inventory.cluster,
+    }

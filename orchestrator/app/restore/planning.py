@@ -9,9 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.etcd_tool import tool_version
-from orchestrator.app.replay.wal import list_wals
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
-from orchestrator.app.restore.relay_links import discover_relay_links
+from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -88,17 +87,15 @@ async def make_plan(
     refuse_blocked(preflight.findings, options, [*source.point_options, *plan_options])
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
-    relay, costing, (wals, _) = await asyncio.gather(
-        discover_relay_links(cluster, masters),
-        compute_cost(cluster, scan, masters, every_name=every_name),
-        list_wals(cluster, {} if source.replay else masters),
+    (relay, wals), costing = await asyncio.gather(
+        discover_links_and_wals(cluster, masters), compute_cost(cluster, scan, masters, every_name=every_name)
     )
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
     live_revision = max(facts.member.revision for facts in masters.values())
-    fields["wal_hint"] = describe_roll_forward(scan.facts, wals, live_revision)
+    fields["wal_hint"] = "" if source.replay else describe_roll_forward(scan.facts, wals, live_revision)
     return PlanWithCost(plan.model_copy(update=fields), costing.rows)
 
 

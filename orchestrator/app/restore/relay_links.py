@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 
+from orchestrator.app.replay.wal import MAX_LISTING_BYTES, wal_locations
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.model.call import Script
+from orchestrator.core.replay.sources import WalSource, parse_wal_listing
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
+
+FACTS = {"observe/wal_and_transfer.sh": "transfer"}
+"""The facts that this module reads, by the script that prints them."""
 
 
 async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
@@ -18,6 +24,36 @@ async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, Hos
     Each master is queried for its transfer tools, and for the SSH host keys that it sees on the other masters. If a
     master does not respond, it will not forward files, but planning continues.
     """
+
+    async def query(host: str, peers: tuple[str, ...]) -> str:
+        return (await cluster.query(host, Script(file="observe/transfer.sh", values={"peers": peers}))).text
+
+    return await _discover(cluster, facts_by_host, query)
+
+
+async def discover_links_and_wals(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts]
+) -> tuple[Relay, list[WalSource]]:
+    """Return the links between the masters and their copies of the WAL, with one SSH call to each master."""
+    wals: dict[str, list[WalSource]] = {}
+
+    async def query(host: str, peers: tuple[str, ...]) -> str:
+        etcd = facts_by_host[host].member.config
+        assert etcd is not None, "the checks block a master without a configuration"
+        values = {**wal_locations(cluster, host, etcd), "peers": peers}
+        output = await cluster.query(host, Script(file="observe/wal_and_transfer.sh", values=values), MAX_LISTING_BYTES)
+        wals[host] = parse_wal_listing(host, output.text)
+        facts = parse_facts(output.text)
+        return facts.get("transfer", "")
+
+    relay = await _discover(cluster, facts_by_host, query)
+    return relay, [source for host in facts_by_host for source in wals[host]]
+
+
+async def _discover(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], query: Callable[[str, tuple[str, ...]], Awaitable[str]]
+) -> Relay:
+    """Plan the relay. ``query`` returns the output of `observe/transfer.sh` for a master and its peers."""
     cluster.reporter.note("checking connections between masters")
     masters = cluster.inventory.masters
     keys = {host.name: cluster.public_key(host.name) for host in masters}
@@ -34,12 +70,6 @@ async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, Hos
         )
         for host in masters
     }
-    scripts = {
-        name: Script(file="observe/transfer.sh", values={"peers": arguments})
-        for name, arguments in peer_arguments.items()
-    }
-    outputs = await asyncio.gather(*(cluster.query(name, script) for name, script in scripts.items()))
-    transfer_facts = {
-        name: parse_transfer_facts(output.text) for name, output in zip(peer_arguments, outputs, strict=True)
-    }
+    outputs = await asyncio.gather(*(query(name, peers) for name, peers in peer_arguments.items()))
+    transfer_facts = dict(zip(peer_arguments, map(parse_transfer_facts, outputs), strict=True))
     return plan_relay(transfer_facts, endpoints, keys)
