@@ -65,7 +65,7 @@ def restart_workers(
         str,
         typer.Option(
             metavar=options.NAME,
-            help="reboot, pods or services; default: the policy.",
+            help="reboot, pods or services; default: the inventory's.",
             callback=options.choice_validator("reboot", "pods", "services"),
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
@@ -80,8 +80,8 @@ def restart_workers(
 ) -> None:
     """Restart the workers in batches.
 
-    If a restore still has workers to restart, only those are restarted, as that restore planned.
-    `--restart pods` also stops those containers on the masters that were started before the last restore.
+    If a restore still has workers to restart, only those are restarted.
+    `--restart pods` also affects the masters: there it stops every container that predates the last restore.
 
     Example: orchestrator restart-workers -i cluster.yml
     """

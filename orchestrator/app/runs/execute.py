@@ -33,13 +33,13 @@ from orchestrator.app.runs.served import (
     query_api_servers,
     query_old_pods,
 )
+from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.workers import disrupts_more
-from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.report.run_report import AttemptResult
@@ -343,9 +343,14 @@ async def resume(
 
 
 async def restart_workers(cluster: Cluster, policy: str, *, confirm: Callable[[Plan], Awaitable[None]]) -> CompletedRun:
-    """Resume the restore that still has workers to restart. If there is none, restart all workers with ``policy``."""
-    if unfinished := await find_run_awaiting_workers(cluster):
+    """Resume the run that still has workers to restart, or else restart all workers.
+
+    ``policy`` overrides the restart policy of the inventory, unless it is empty.
+    """
+    unfinished = await find_run_awaiting_workers(cluster, policy)
+    cluster = with_restart_policy(cluster, policy)
+    if unfinished:
         return await resume(cluster, unfinished.run, confirm=confirm)
-    plan = await plan_workers(with_restart_policy(cluster, policy))
+    plan = await plan_workers(cluster)
     await confirm(plan)
     return await run_plan(cluster, plan)

@@ -88,10 +88,11 @@ async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
     )
 
 
-async def find_run_awaiting_workers(cluster: Cluster) -> RunState | None:
+async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState | None:
     """Return the unfinished run that has yet to restart its workers, or None if there is no unfinished run.
 
-    Raises LockedError if a process is still executing the run, or if the run has not started etcd yet.
+    Raises LockedError if a process is still executing the run, if the run has not started etcd yet, or if it is a
+    `restart-workers` with another restart policy than ``policy``.
     """
     try:
         state = await require_run(cluster, None)
@@ -103,4 +104,8 @@ async def find_run_awaiting_workers(cluster: Cluster) -> RunState | None:
     start_phase = plan.phase(PhaseName.START)
     if start_phase and not any(step.name in started_steps for step in start_phase.steps):
         raise LockedError(f"run {plan.run} has not reached its workers yet", suggest_command("resume", plan.run))
+    planned = plan.inventory.policies.workers.restart.value
+    if plan.kind == "workers" and policy not in ("", planned):
+        message = f"run {plan.run} is unfinished, and restarts the workers with `--restart {planned}`, not {policy}"
+        raise LockedError(message, suggest_command("resume", plan.run))
     return state

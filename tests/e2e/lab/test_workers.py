@@ -45,8 +45,11 @@ def test_run_stays_open_until_failed_worker_is_restarted(
 
     fresh.switch(broken, "lease", "on")
     midway = truth.kubelets(fresh)
-    restarted = laptop.run("restart-workers", "-i", custom_inventory)
+    rebooting = {**POLICIES, "workers": {**POLICIES["workers"], "restart": "reboot"}}
+    other_inventory = inventory(lambda document: document.update(policies=rebooting))
+    restarted = laptop.run("restart-workers", "-i", other_inventory, "--restart", "services")
     assert restarted.code == 0, restarted
+    assert "planning their restart again" not in restarted.err, "the option overrides the inventory's policy"
     after = truth.kubelets(fresh)
     assert before[healthy] != midway[healthy] == after[healthy], "the healthy worker was restarted once"
     assert before[broken] != after[broken]
