@@ -53,10 +53,12 @@ class WalGap(Frozen):
     Attributes:
         segment: The sequence number of the first missing segment, in hex as in etcd's file names.
         after_s: The last moment before the gap that can be recovered, in seconds since 1970.
+        history: The history that the segment belongs to. After a restore, a new history counts from 0 again.
     """
 
     segment: str
     after_s: int
+    history: str = ""
 
 
 class WalCoverage(Frozen):
@@ -102,7 +104,8 @@ class WalArchive:
         window = WalWindow(backup=backup, from_s=taken_at_s, until_s=until_s, is_live=is_live) if end > first else None
         # The newest segment of a history is still open and so not archived. Its absence is not a gap.
         has_gap = end < history.newest or history.has_lost_end
-        return WalCoverage(window=window, gap=WalGap(segment=f"{end:016x}", after_s=until_s) if has_gap else None)
+        gap = WalGap(segment=f"{end:016x}", after_s=until_s, history=base["history"]) if has_gap else None
+        return WalCoverage(window=window, gap=gap)
 
 
 def parse_archive(lines: Sequence[str]) -> WalArchive:
@@ -134,9 +137,9 @@ def merge_coverages(coverages: Iterable[WalCoverage]) -> tuple[tuple[WalWindow, 
     windows: dict[tuple[bool, int], WalWindow] = {}
     for window in sorted((each.window for each in coverages if each.window), key=lambda window: window.from_s):
         windows.setdefault((window.is_live, 0 if window.is_live else window.until_s), window)
-    gaps: dict[str, WalGap] = {}
+    gaps: dict[tuple[str, str], WalGap] = {}
     for gap in sorted((each.gap for each in coverages if each.gap), key=lambda gap: gap.after_s):
-        gaps.setdefault(gap.segment, gap)
+        gaps.setdefault((gap.history, gap.segment), gap)
     return tuple(windows[key] for key in sorted(windows)), tuple(gaps.values())
 
 

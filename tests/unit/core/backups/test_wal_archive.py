@@ -192,3 +192,9 @@ def test_schedule_without_wal_and_removal_delete_the_archiver(remove: bool) -> N
     arguments = step.act.values["files"]
     assert archiver_files <= set(arguments)
     assert remove or {arguments[arguments.index(path) + 1] for path in archiver_files} == {""}
+
+
+def test_same_segment_missing_before_and_after_a_restore_is_two_gaps() -> None:
+    before = (*stored(FIRST, 0, 2), base(FIRST, 0))
+    after = (*stored(RESTORED, 0, 2), *live(RESTORED, 3), f"base prod-1-19700101t060000z {RESTORED} {name(0)}")
+    assert [int(gap.segment, 16) for gap in status_of(*before, *after).gaps] == [1, 1]
