@@ -104,7 +104,7 @@ def get(
     """
     from orchestrator.app.objects import reading
     from orchestrator.app.objects.encryption_keys import load_configured_keys, try_fetch_master_keys
-    from orchestrator.kubernetes.fields import encryption_key
+    from orchestrator.kubernetes.fields import encryption_key_name
 
     def work() -> None:
         if out not in OUTPUT_FORMATS:
@@ -129,7 +129,7 @@ def get(
                 stored = reading.with_namespace_object(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
-        if inventory and not encryption_config and any(encryption_key(entry.value) for entry in stored):
+        if inventory and not encryption_config and any(encryption_key_name(entry.value) for entry in stored):
             keys = try_fetch_master_keys(connect(inventory, quiet=True))
         objects = reading.decode_objects(stored, keys, secrets=show_secrets)
         _print_objects(

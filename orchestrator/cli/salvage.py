@@ -23,7 +23,8 @@ def salvage(
         str | None, typer.Option("--from", metavar="HOST", help="Use this master's data instead of the most advanced.")
     ] = None,
     snapshot: Annotated[
-        str | None, typer.Option("--snapshot", metavar="LOCATION", help="Backup to roll forward if no database opens.")
+        str | None,
+        typer.Option("--snapshot", metavar="LOCATION", help="Backup to roll forward if all databases are damaged."),
     ] = None,
     etcd: options.Etcd = None,
     identity: options.Identity = None,
@@ -33,8 +34,8 @@ def salvage(
 ) -> None:
     """Make a snapshot from a master's data, without a quorum.
 
-    Reads the data of the master whose WAL is the most advanced, and does not modify it. If no database opens, replays
-    the WAL onto a backup.
+    Reads the data of the master whose WAL is the most advanced, and does not modify it. If every master's database
+    is damaged, replays the WAL onto a backup.
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
@@ -48,9 +49,7 @@ def salvage(
             raise UsageError(f"{to} already exists: choose another name")
         if etcd and not etcd.is_file():
             raise UsageError(f"--etcd {etcd} is not a file")
-        async with connect(inventory, quiet=quiet) as cluster:
-            if only:
-                cluster.inventory.host(only)  # rejects an unknown host
+        async with connect(inventory, quiet=quiet, master=only or "") as cluster:
             result = await salvaging.salvage(cluster, to, only, etcd, snapshot)
         if as_json:
             from orchestrator.core.report.json_output import salvage_json

@@ -64,11 +64,11 @@ def inspect(
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     initial_cluster: Annotated[
-        str | None, typer.Option(metavar="NAME=URL,...", help="Predict the ids of these members.")
+        str | None, typer.Option(metavar="NAME=URL,...", help="Predict the member ids after a restore.")
     ] = None,
     token: Annotated[str, typer.Option(metavar="TOKEN", help="Cluster token.")] = DEFAULT_TOKEN,
     bump_revision: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Predict the HashKV after this bump.")
+        int | None, typer.Option(metavar="N", min=1, help="Predict the HashKV after a bump of N.")
     ] = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,

@@ -31,7 +31,7 @@ class KublrControlPlane:
     allows_separate_api_hosts = False
     controller_ports: tuple[int, ...] = ()
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
         return {"manifests": host.paths.manifests}
 

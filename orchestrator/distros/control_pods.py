@@ -24,11 +24,11 @@ from orchestrator.distros.manifest import read_api
 class StaticPodControlPlane:
     """The ``ControlPlaneSetup`` for static pods, as kubeadm installs them."""
 
-    allows_separate_api_hosts = True
+    allows_separate_api_hosts = True  # API servers may run on hosts without etcd
     controller_ports: tuple[int, ...] = (10257, 10259)  # controller-manager, scheduler
 
-    def query_values(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
+        """Return the manifest directory, as input for `observe/host.sh`."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -93,6 +93,6 @@ def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
         yield warn(
             "static-pod-missing",
             host.name,
-            f"no file in {host.paths.manifests} runs {' or '.join(absent)}: the run cannot start what is not there",
+            f"{host.paths.manifests} has no manifest for {' or '.join(absent)}, so a restore cannot start it",
             "if somebody has moved a manifest away, put it back before the restore",
         )

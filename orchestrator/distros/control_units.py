@@ -26,7 +26,7 @@ class SystemdControlPlane:
     allows_separate_api_hosts = True
     controller_ports: tuple[int, ...] = ()
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the input of `observe/host.sh`, which gathers the host's facts: the API server's unit."""
         return {"api_unit": common.service_name(host.units.api_server)}
 

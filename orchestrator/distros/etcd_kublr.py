@@ -33,7 +33,7 @@ class KublrEtcd:
 
     aided = True  # the agent can do the restore
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the input of `observe/host.sh`, which gathers the host's facts: the manifests' and agent's paths."""
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 

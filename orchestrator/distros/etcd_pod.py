@@ -22,7 +22,7 @@ from orchestrator.distros.without_agent import WithoutAgent
 class StaticPodEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a static pod, as kubeadm installs it."""
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the manifest directory, in which `observe/host.sh` looks for etcd's static pod."""
         return {"manifests": host.paths.manifests}
 

@@ -25,9 +25,9 @@ class PodOrUnitEtcd(WithoutAgent):
 
     pod, unit = StaticPodEtcd(), SystemdEtcd()
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the inputs with which `observe/host.sh` looks for both the pod and the unit on the host."""
-        return {**self.pod.query_values(host), **self.unit.query_values(host)}
+        return {**self.pod.fact_script_inputs(host), **self.unit.fact_script_inputs(host)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member to ``host_facts``, or a fault if the host has both a pod and a unit, or neither."""

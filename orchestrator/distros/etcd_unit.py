@@ -56,12 +56,12 @@ FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
 class SystemdEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a systemd unit that runs etcd directly or through `docker run`."""
 
-    def query_values(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: etcd's unit."""
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
+        """Return the name of etcd's unit, as input for `observe/host.sh`."""
         return {"etcd_unit": common.service_name(host.units.etcd)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the member from etcd's unit to ``host_facts``, or a fault if its settings cannot be read."""
+        """Read etcd's settings from the script output ``facts`` into ``host_facts``, or record why that fails."""
         unit = common.service_name(host.units.etcd)
         if missing := common.missing_unit_findings(host, host_facts, unit):
             return replace(host_facts, faults=(*host_facts.faults, *missing))
@@ -93,7 +93,7 @@ class SystemdEtcd(WithoutAgent):
         )
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return etcd's unit."""
+        """Return the groups of units that are stopped in order. Here, one group holds etcd's unit."""
         return ((common.service_name(host.units.etcd),),)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -153,11 +153,11 @@ def _container(service: Service, facts: Mapping[str, str], unit: str) -> DockerR
         return None
     container = find_docker_run(shell_words(script) if script else service.argv)
     if container is None:
-        raise SettingsError(f"{unit} starts {service.argv[0]}, a script that does not call `docker run`")
+        raise SettingsError(f"{unit} starts {service.argv[0]}, but no `docker run` command with etcd's settings")
     if "host" not in container.option_values("--net", "--network"):
         raise SettingsError(f"{unit} runs etcd in a container without the host's network")
     if unread := [path for path in container.option_values("--env-file") if path not in service.files]:
-        raise SettingsError(f"{unit}: its container gets {unread[0]}, but the unit does not have it as EnvironmentFile")
+        raise SettingsError(f"{unit}: `docker run` has --env-file {unread[0]}, which is no EnvironmentFile of the unit")
     return container
 
 
@@ -178,11 +178,20 @@ def _settings(
     if service.root not in ("", "/"):
         raise SettingsError(f"{unit} has RootDirectory={service.root}: its paths are not those of the host")
     from_flags = flag_settings(extract_flags(argv[1:]))
-    config = from_flags.get("config-file") or service.environment.get("ETCD_CONFIG_FILE", "")
+    environment = _container_environment(service, container) if container else service.environment
+    config = from_flags.get("config-file") or environment.get("ETCD_CONFIG_FILE", "")
     if not config:
-        passed = literal_assignments(container.option_values("-e", "--env") if container else ())
-        from_environment = environment_settings((*service.environment.items(), *passed))
+        from_environment = environment_settings(environment.items())
         return {name: value for name, value in from_environment.items() if value} | from_flags, unit
     if facts.get("config_path", "").strip() != config:
         raise SettingsError(f"{unit}: etcd's configuration file {config} cannot be read")
     return read_configuration(facts.get("config", ""), config), config
+
+
+def _container_environment(service: Service, container: DockerRun) -> dict[str, str]:
+    """Return the container's variables. Docker passes on only those that `--env-file` or `--env` names."""
+    options = container.option_values("-e", "--env")
+    named = {option.partition("=")[0] for option in options}
+    has_file = bool(container.option_values("--env-file"))  # the unit reads the same file
+    inherited = {name: value for name, value in service.environment.items() if has_file or name in named}
+    return inherited | dict(literal_assignments(options))

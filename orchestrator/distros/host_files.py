@@ -37,7 +37,7 @@ def unit_paths(host: Host, *units: str) -> tuple[str, ...]:
 def kubelet_paths(host: Host, unit: str) -> tuple[str, ...]:
     """Return the paths of the configuration of kubelet, kubeadm and the static pods."""
     directory = posixpath.dirname(host.paths.manifests)
-    config_directory = directory if _CLUSTER_DIRECTORY.search(directory) else host.paths.manifests
+    config_directory = directory if _is_cluster_directory(directory, (KUBELET_DIR,)) else host.paths.manifests
     defaults = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
     return (
         KUBERNETES_DIR,
@@ -62,11 +62,11 @@ def input_files_in_flags(flag_pairs: FlagPairs) -> tuple[str, ...]:
     )
 
 
-def consolidate_paths(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
+def with_cluster_directories(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
     """Add the paths' parent directories that belong to the cluster, then drop every path that lies inside another.
 
-    A parent directory is added if its path mentions etcd or kube and it holds no data of etcd or kubelet. This includes
-    the CA's key, which is usually in such a directory although no flag refers to it.
+    A parent directory is added if its path mentions etcd or kube and it holds no data of etcd or kubelet. Adding the
+    whole directory picks up the CA's key, which no flag names.
     """
     normalized = sorted(
         {
@@ -83,7 +83,11 @@ def _with_cluster_directory(path: str, facts: HostFacts) -> Iterator[str]:
     yield path
     directory, etcd = posixpath.dirname(path), facts.member.config
     data_paths = (KUBELET_DIR, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))
-    if _CLUSTER_DIRECTORY.search(directory) and not any(
-        f"{data_path}/".startswith(f"{directory}/") for data_path in data_paths if data_path
-    ):
+    if _is_cluster_directory(directory, data_paths):
         yield directory
+
+
+def _is_cluster_directory(directory: str, data_paths: Iterable[str]) -> bool:
+    """Return whether a directory is named after etcd or Kubernetes, and is neither a home nor a parent of data."""
+    has_data = any(f"{path}/".startswith(f"{directory}/") for path in data_paths if path)
+    return bool(_CLUSTER_DIRECTORY.search(directory)) and not has_data and posixpath.dirname(directory) != "/home"

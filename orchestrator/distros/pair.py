@@ -26,7 +26,7 @@ from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common
-from orchestrator.distros.host_files import consolidate_paths
+from orchestrator.distros.host_files import with_cluster_directories
 from orchestrator.distros.static_pods import read_pods
 
 MEMBER_ROLES = (Role.MASTER, Role.LEFT_OUT)
@@ -39,7 +39,7 @@ class EtcdSetup(Protocol):
     aided: bool
     """Whether the `aided` strategy, in which a vendor's agent restores, is available. A plan need not use it."""
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
 
@@ -95,7 +95,7 @@ class ControlPlaneSetup(Protocol):
     Empty if stopping a unit ends both processes, because the unit's state then shows that they have stopped.
     """
 
-    def query_values(self, host: Host) -> ScriptValues:
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the values that `observe/host.sh` needs to find this host's API server."""
         ...
 
@@ -188,8 +188,8 @@ class ComposedDistro:
             for group in (*self.units_stopped_before_etcd(probed), *self.units_stopped_with_etcd(probed))
             for unit in group
         )
-        etcd = self.etcd.query_values(host) if host.role in MEMBER_ROLES else {}
-        control = self.control.query_values(host) if host.role is not Role.WORKER else {}
+        etcd = self.etcd.fact_script_inputs(host) if host.role in MEMBER_ROLES else {}
+        control = self.control.fact_script_inputs(host) if host.role is not Role.WORKER else {}
         basics = {
             "state": host.paths.state,
             "hosts": host.paths.hosts,
@@ -247,7 +247,7 @@ class ComposedDistro:
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the configuration, certificates and keys of both parts."""
         etcd = self.etcd.config_paths(host, facts) if host.role in MEMBER_ROLES else ()
-        return consolidate_paths((*etcd, *self.control.config_paths(host, facts)), facts)
+        return with_cluster_directories((*etcd, *self.control.config_paths(host, facts)), facts)
 
     def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the agent's cluster specification, or None without an agent."""

@@ -53,7 +53,7 @@ from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
 from orchestrator.engine.steps import StepRunner
-from orchestrator.engine.stop import StopRequest
+from orchestrator.engine.stop import StopState
 from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
@@ -91,7 +91,7 @@ class Coordinator:
     hooks: HookRunner
     transfers: Transfers | None = None
     late: frozenset[str] = frozenset()
-    stop: StopRequest = field(default_factory=StopRequest)
+    stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
     _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
@@ -134,7 +134,7 @@ class Coordinator:
         return {host: [*markers, *self._runner.progress.get(host, ())] for host, markers in self._fence.records.items()}
 
     async def _run(self) -> RunResult:
-        self.stop.is_graceful = True
+        self.stop.is_plan_running = True
         self._recorder.attempt_started()
         self.reporter.begin(tuple(phase.name for phase in self.plan.phases))
         self.reporter.note("waiting until no older step is running on the masters")

@@ -19,7 +19,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced_message, supersedes
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.timeouts import FENCE_QUERY_S, SETTLE_WAIT_S
-from orchestrator.engine.host_file import read_newest_attempt
+from orchestrator.engine.host_file import read_newest_attempt_name
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
 from orchestrator.ports import Remote
 
@@ -69,7 +69,8 @@ class Fence:
             async with asyncio.timeout(FENCE_QUERY_S):
                 hosts = self.plan.inventory.masters
                 newest_attempts = await asyncio.gather(
-                    *(read_newest_attempt(self.remotes, host, self.plan.run) for host in hosts), return_exceptions=True
+                    *(read_newest_attempt_name(self.remotes, host, self.plan.run) for host in hosts),
+                    return_exceptions=True,
                 )
                 for host, attempt in zip(hosts, newest_attempts, strict=True):
                     if isinstance(attempt, str) and supersedes(attempt, self.attempt):

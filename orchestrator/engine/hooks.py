@@ -23,7 +23,7 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.markers import was_killed
 from orchestrator.core.timeouts import FENCE_QUERY_S
-from orchestrator.engine.host_file import read_newest_attempt
+from orchestrator.engine.host_file import read_newest_attempt_name
 from orchestrator.ports import Clock, HostReadError, Remote
 
 _NOT_RUN_EXIT_CODE = 125
@@ -113,6 +113,6 @@ class HookRunner:
     async def _read_newest_attempt(self, host: Host) -> str:
         """Return the newest attempt recorded on the host, or an empty string if it cannot be read."""
         try:
-            return await read_newest_attempt(self.remotes, host, self.plan.run)
+            return await read_newest_attempt_name(self.remotes, host, self.plan.run)
         except HostReadError:
             return ""

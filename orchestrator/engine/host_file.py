@@ -26,7 +26,7 @@ async def read_text(remote: Remote, path: str) -> str:
     return content.decode("utf-8", "replace").strip()
 
 
-async def read_newest_attempt(remotes: Mapping[str, Remote], host: Host, run: str) -> str:
+async def read_newest_attempt_name(remotes: Mapping[str, Remote], host: Host, run: str) -> str:
     """Return the name of the newest attempt that the host has recorded for a run. Raises HostReadError.
 
     A run is the execution of a plan, and an attempt is one process that works on it.

@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import Plan, Probe, Query
 from orchestrator.core.proof.agreement import read_agreement_output
 from orchestrator.core.proof.judges import judge_probe
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
-from orchestrator.engine.stop import StopRequest
+from orchestrator.engine.stop import StopState
 from orchestrator.ports import Clock, Remote
 
 
@@ -35,7 +35,7 @@ class Prober:
     plan: Plan
     remotes: Mapping[str, Remote]
     clock: Clock
-    stop: StopRequest
+    stop: StopState
     prefetched: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
 
     async def run_once(self, probe: Probe) -> ProbeVerdict:

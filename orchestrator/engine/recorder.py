@@ -1,4 +1,4 @@
-"""Record the timing of the outage, and the hashes that prove the restore, while a plan is executed.
+"""Record the timing of the outage, and the members' HashKVs that prove the restore, while a plan is executed.
 
 An attempt is one process that executes the plan. A late master is one that an earlier attempt skipped, and that a later
 attempt restores while the other masters already serve.
@@ -29,10 +29,9 @@ class ResultRecorder:
         self._was_up = self._result.up_at_s is not None
 
     def discard_etcd_stop_time(self) -> None:
-        """Discard the time at which etcd stopped, so that the result does not understate how long etcd was down.
+        """Clear etcd's stop time, so that no downtime is reported instead of one that is too short.
 
-        The late masters have just run the phases that they missed, which recorded when their own etcd stopped. On the
-        other masters, etcd stopped in an earlier attempt.
+        Call this after the late masters have caught up. The stored time is then theirs, and the others stopped earlier.
         """
         self._result.etcd_down_at_s = None
 
@@ -47,8 +46,7 @@ class ResultRecorder:
     def barrier_passed(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
         """Record when etcd went down or came back. The barrier is the check at the end of a phase.
 
-        etcd is down when the stop phase passes its barrier, and back when the start phase does. The start phase's
-        barrier also supplies the proof.
+        etcd counts as down after the barrier of STOP, and as up after that of START, which also supplies the proof.
         """
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s
@@ -56,7 +54,7 @@ class ResultRecorder:
             self._result.proof, self._result.etcd_up_at_s = verdict.proof, at_s
 
     def phase_ended(self, phase: Phase) -> None:
-        """Record the end of the outage.
+        """Record the end of the outage, if this phase can end it and no earlier attempt has.
 
         The start phase sets the time once etcd is verified. The API phase overwrites it once the API servers are ready.
         """

@@ -14,18 +14,17 @@ _last_signal, _during_a_run = 0, False
 
 
 @dataclass(slots=True)
-class StopRequest:
-    """A request to start no new steps and let the running ones finish.
+class StopState:
+    """Whether, and why, the run must stop. It then starts no new steps, and lets the running ones finish.
 
     Attributes:
         signal_number: The first signal that was received, or 0.
-        is_graceful: Whether a signal lets the running steps finish. This is set when the plan starts to run. Until
-            then, no step is running, so a signal makes the command exit at once.
+        is_plan_running: Whether the plan has started. Until then, a signal makes the command exit at once.
         disk_error: The error message if the journal could not be written, usually because the laptop's disk is full.
     """
 
     signal_number: int = 0
-    is_graceful: bool = False
+    is_plan_running: bool = False
     disk_error: str = ""
 
     @property
@@ -46,7 +45,7 @@ def was_run_interrupted() -> bool:
 
 
 def interruption_error(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
-    """Return the error that reports the last signal, or SIGINT if no signal is recorded.
+    """Return the error that reports the last signal. If none is recorded, assume SIGINT.
 
     Without ``next_step``, the error suggests running the command again.
     """

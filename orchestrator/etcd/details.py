@@ -15,8 +15,8 @@ class SnapshotStats(BaseModel):
     """Statistics of a snapshot file.
 
     Attributes:
-        status_hash: The hash that `snapshot status` computes over all buckets. It differs between members with the same
-            data, so it identifies the file and not its data.
+        status_hash: The hash that `snapshot status` computes over all buckets. It also covers a member's own
+            metadata, so snapshots of the same keys from different members have different hashes.
         total_size_bytes: The size that `snapshot status` prints, which excludes the sha256 trailer.
         users: The number of etcd's own users. ``roles`` and ``leases`` count etcd's roles and leases.
     """
@@ -57,7 +57,7 @@ def read_stats(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotSta
 
 
 class Bump(BaseModel):
-    """The revision and HashKV of a member that was restored with `--bump-revision AMOUNT --mark-compacted`."""
+    """The predicted revision and HashKV after a restore with `--bump-revision AMOUNT --mark-compacted`."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 

@@ -20,7 +20,8 @@ _WITHOUT_EFFECT = frozenset((3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 13
 _AUTH_CHANGES = range(1000, 1300)
 _MAX_NESTING = 16
 _MAX_TXN_PARTS = 100_000
-"""The conditions and operations of one request. etcd's default limit is 128 for each list of a transaction."""
+"""The limit on the conditions and operations in one request, nested ones included. etcd's default limit is 128 for each
+list of a transaction."""
 _HIGHEST_REQUEST, _RANGE_END = 9999, 64
 _EMPTY = memoryview(b"")
 
@@ -123,7 +124,8 @@ def decode_request(data: bytes) -> Request | None:
         fields = _known_fields(memoryview(data), _HIGHEST_REQUEST)
         fields.pop(_HEADER, None)
         fields.pop(1, None)  # the request's id
-        # An empty entry starts a leader's term. Field 2 is a request of the v2 API, or the method of a bare one.
+        # An empty entry starts a leader's term.
+        # Field 2 marks the v2 API: it is InternalRaftRequest.v2, or Method in an unwrapped Request.
         if not fields or _V2_REQUEST in fields or fields.keys() <= _WITHOUT_EFFECT:
             return None
         ((number, body),) = fields.items()
@@ -134,8 +136,8 @@ def decode_request(data: bytes) -> Request | None:
         raise UnsupportedError("a malformed request") from error
 
 
-def decode_user(data: bytes) -> tuple[bytes, int]:
-    """Return the name of the user who sent a decodable request, and the revision of the permissions at their login."""
+def decode_sender(data: bytes) -> tuple[bytes, int]:
+    """Return the username and auth_revision from the header of a request that ``decode_request`` has accepted."""
     try:
         header = wire.nested(memoryview(data), _HEADER)
         return wire.nested(header, 2).tobytes(), wire.integer(header, 3)

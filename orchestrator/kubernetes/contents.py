@@ -23,7 +23,7 @@ from orchestrator.kubernetes.fields import (
     Field,
     Message,
     ObjectError,
-    encryption_key,
+    encryption_key_name,
     get_message,
     get_messages,
     get_text,
@@ -31,7 +31,7 @@ from orchestrator.kubernetes.fields import (
     open_object,
 )
 from orchestrator.kubernetes.nodes import read_lease
-from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, read_key
+from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, parse_key
 from orchestrator.kubernetes.volumes import Volume, VolumeClaim, read_claim, read_volume
 
 T = TypeVar("T")
@@ -159,7 +159,7 @@ class ContentsReader:
         """
         known, encryption = self._folders.add(user_key), None
         if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):
-            encryption = encryption_key(read_value(pair))
+            encryption = encryption_key_name(read_value(pair))
         if encryption:
             self._encrypted[user_key.rpartition(b"/")[0], *encryption] += 1
         if known:
@@ -172,7 +172,7 @@ class ContentsReader:
         counts = self._folders.objects(prefix)
         encrypted: Counter[tuple[str, str, str]] = Counter()
         for (folder, provider, key), number in self._encrypted.items():
-            encrypted[read_key(prefix, folder + b"/").resource, provider, key] += number
+            encrypted[parse_key(prefix, folder + b"/").resource, provider, key] += number
         secrets = sum(number for (resource, _), number in counts.items() if resource == "secrets")
         hidden = sum(number for (resource, *_), number in encrypted.items() if resource == "secrets")
         renewals = self._values_of(prefix, b"leases/kube-node-lease", datetime)
@@ -212,7 +212,7 @@ class ContentsReader:
 
     def _names(self, prefix: bytes, kind: bytes) -> tuple[str, ...]:
         return tuple(
-            sorted(read_key(prefix, key).name for key, _ in self._objects.get(KnownDirectory(prefix, kind), ()))
+            sorted(parse_key(prefix, key).name for key, _ in self._objects.get(KnownDirectory(prefix, kind), ()))
         )
 
 

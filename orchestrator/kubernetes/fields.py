@@ -27,7 +27,7 @@ _HEADER_BYTES = 512
 
 
 class ObjectError(ValueError):
-    """The value is not an object of the wanted kind, is encrypted, or is damaged."""
+    """The value is not a Kubernetes object, is encrypted, or is damaged."""
 
 
 class Field(NamedTuple):
@@ -59,7 +59,7 @@ def open_object(value: bytes) -> Message:
 
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
-    """Return `APIVERSION KIND` and the message of an object in Protocol Buffers. Raises ``ObjectError``."""
+    """Return the type, such as `apps/v1 Deployment`, and the body of a protobuf value. Raises ``ObjectError``."""
     envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
     type_meta = _nested(envelope, _TYPE_META)
     return f"{get_text(type_meta, API_VERSION)} {get_text(type_meta, KIND)}", _nested(envelope, _RAW)
@@ -138,7 +138,7 @@ def get_texts(message: Message, field: Field) -> tuple[str, ...]:
     return tuple(_as_text(value, field) for value in _repeated(message, field))
 
 
-def encryption_key(value: bytes) -> tuple[str, str] | None:
+def encryption_key_name(value: bytes) -> tuple[str, str] | None:
     """Return the provider and key name of an encrypted value (``k8s:enc:PROVIDER:VERSION:KEY:...``), or None.
 
     Source: kubernetes/kubernetes staging/src/k8s.io/apiserver/pkg/server/options/encryptionconfig/config.go.

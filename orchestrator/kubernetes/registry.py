@@ -31,7 +31,7 @@ OTHER_KEYS = "other keys"
 
 
 class ObjectKey(NamedTuple):
-    """The parts of a key. ``resource`` is named as in kubectl, with any group: `nodes`, `widgets.example.com`."""
+    """The parts of a key. ``resource`` is a plural, with the group if the key has one: `nodes`, `widgets.a.io`."""
 
     resource: str
     namespace: str  # "" for cluster-wide objects
@@ -43,7 +43,7 @@ class ObjectKey(NamedTuple):
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
-def read_key(prefix: bytes, key: bytes) -> ObjectKey:
+def parse_key(prefix: bytes, key: bytes) -> ObjectKey:
     """Split a key into its parts. ``prefix`` ends with a slash. Bytes that are not UTF-8 become U+FFFD."""
     if not key.startswith(prefix):
         return ObjectKey(OTHER_KEYS, "", key.decode("utf-8", "replace"))
@@ -69,7 +69,7 @@ class KnownDirectory(NamedTuple):
     prefix: bytes
     kind: bytes  # such as b"persistentvolumes"
 
-    def is_evidence(self, name: bytes) -> bool:
+    def supports_prefix(self, name: bytes) -> bool:
         """Return whether a key with this name suggests that ``prefix`` is the API server's.
 
         Any name does, except in the directory of namespaces, where only kube-system counts.
@@ -99,13 +99,16 @@ class KeyCounter:
         self._directories: dict[bytes, _DirectoryCount] = {}
 
     def add(self, user_key: bytes, _pair: object = None, _revision: int = 0) -> KnownDirectory | None:
-        """Count a key. Return its directory if the key is one that only Kubernetes writes."""
+        """Count a key. Return its directory if the key is one that only Kubernetes writes.
+
+        The unused arguments let this method serve as the callback of a key scan.
+        """
         name, _, last = user_key.rpartition(b"/")
         directory = self._directories.get(name)
         if directory is None:
             directory = self._directories[name] = _DirectoryCount(name)
         directory.keys += 1
-        if directory.known is None or not directory.known.is_evidence(last):
+        if directory.known is None or not directory.known.supports_prefix(last):
             return None
         directory.votes += 1
         return directory.known
@@ -114,8 +117,8 @@ class KeyCounter:
         """Return the most likely prefix, or `/registry/` if there is no evidence.
 
         Candidates are ranked by whether they have the namespace kube-system, then by their number of well-known
-        resources, then by their number of keys. The keys of a custom resource may look like one well-known resource,
-        but not like several.
+        resources, then by their number of keys. Resources rank above keys because a custom resource can mimic one
+        well-known directory, but not several.
         """
         kinds: dict[bytes, Counter[bytes]] = {}
         for directory in self._directories.values():
@@ -131,7 +134,7 @@ class KeyCounter:
 
     def directories(self, prefix: bytes) -> dict[bytes, ObjectKey]:
         """Return the resource and namespace of each directory."""
-        return {name: read_key(prefix, name + b"/") for name in self._directories}
+        return {name: parse_key(prefix, name + b"/") for name in self._directories}
 
     def objects(self, prefix: bytes) -> Counter[tuple[str, str]]:
         """Return the number of objects by resource and namespace."""

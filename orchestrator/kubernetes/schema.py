@@ -23,7 +23,7 @@ from orchestrator.kubernetes.fields import (
     CBOR_PREFIX,
     PROTOBUF_PREFIX,
     ObjectError,
-    encryption_key,
+    encryption_key_name,
     open_envelope,
     read_cbor,
 )
@@ -74,7 +74,7 @@ class Schema:
 
     def decode(self, value: bytes) -> DecodedObject:
         """Decode a stored value. Raises ``ObjectError`` if it is encrypted, damaged, or of an unknown kind."""
-        if encryption := encryption_key(value):
+        if encryption := encryption_key_name(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PROTOBUF_PREFIX):
             decoded = read_cbor(value) if value.startswith(CBOR_PREFIX) else _json(value)

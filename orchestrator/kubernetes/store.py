@@ -9,7 +9,7 @@ from crc32c import crc32c
 
 from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.live import KeyConsumer, feed_live_keys, read_value
-from orchestrator.kubernetes.registry import KeyCounter, ObjectKey, read_key
+from orchestrator.kubernetes.registry import KeyCounter, ObjectKey, parse_key
 
 
 class StoredObject(NamedTuple):
@@ -63,7 +63,7 @@ class ObjectStore:
         collector = _ValueCollector(names)
         self.read(collector)
         for user_key, value, revision in collector.matches:
-            yield StoredObject(read_key(self.prefix, user_key), value, revision, user_key)
+            yield StoredObject(parse_key(self.prefix, user_key), value, revision, user_key)
 
 
 def checksum(value: bytes) -> int:

@@ -201,7 +201,7 @@ class ApiServer:
 
     def replay(self):
         replay, sequence = replay_requests(base_snapshot(self.values), self.requests)
-        assert sequence.obstacle == ""
+        assert sequence.stop_reason == ""
         return replay
 
     def infer(self):

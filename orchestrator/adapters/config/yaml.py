@@ -17,8 +17,8 @@ _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq",
 # An inventory of 1,000 hosts has about 10,000 nodes; aliases of aliases can expand to billions.
 _MAX_NODES = 200_000
 _MAX_DEPTH = 100
-_TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values, counting each alias as its content"
-_TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; an alias may be inside its own anchor"
+_TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values once its aliases are expanded"
+_TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias inside the block that it refers to"
 # An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)

@@ -12,7 +12,13 @@ from dataclasses import dataclass, field
 import yaml
 
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOBUF_PREFIX, ObjectError, encryption_key
+from orchestrator.kubernetes.fields import (
+    CBOR_PREFIX,
+    ENCRYPTED_PREFIX,
+    PROTOBUF_PREFIX,
+    ObjectError,
+    encryption_key_name,
+)
 
 _BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
 
@@ -51,7 +57,7 @@ class EncryptionKeys:
 
         ``etcd_key`` is the key under which etcd stores the value. AES-GCM authenticates it along with the value.
         """
-        encryption = encryption_key(value)
+        encryption = encryption_key_name(value)
         if not encryption:
             return value
         provider, name = encryption

@@ -144,7 +144,7 @@ def unpack(source: Path, target: Path, name: str) -> None:
                 snapshot_count += 1
                 if snapshot_count > 1:
                     raise UsageError(
-                        f"{name} contains several snapshots, among them {member_name}: unpack the right one"
+                        f"{name} contains several snapshots, such as {member_name}: extract one, and pass that file"
                     )
                 _write_snapshot(snapshot, target, name)
             if not snapshot_count:
@@ -214,7 +214,7 @@ def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[
 
 def _write_snapshot(snapshot: IO[bytes], target: Path, name: str) -> None:
     remaining_bytes = _MAX_UNPACKED_BYTES
-    with target.open("wb") as file:
+    with create_private_file(target) as file:
         while chunk := snapshot.read(min(remaining_bytes + 1, _CHUNK_BYTES)):
             remaining_bytes -= len(chunk)
             if remaining_bytes < 0:

@@ -18,7 +18,7 @@ from orchestrator.app.replay.snapshot import Confirmation, ReplayRequest
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
-from orchestrator.app.sources.remote_snapshot import NoSnapshotError, remote_snapshot_job, verify_download
+from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, verify_download
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata, describe_backup
 from orchestrator.core.backups.salvage import (
@@ -84,7 +84,7 @@ async def salvage(
         cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.description}")
         try:
             snapshot = await _salvage_member(cluster, facts, candidate, directory.spool, path.stem, run, etcd)
-        except NoSnapshotError as error:
+        except SnapshotJobError as error:
             failed[candidate.host] = str(error)
             cluster.reporter.note(f"{candidate.host}: {error}")
         else:
@@ -159,7 +159,7 @@ async def _fetch_best_database(
                     DATABASE_STEP, Script(file=step_script(DATABASE_STEP), values={**values}, timeout_s=timeouts.COPY_S)
                 )
                 intact[host] = await job.download(spool, f"{name}-{host}")
-        except NoSnapshotError as error:
+        except SnapshotJobError as error:
             failed[host] += f"; its database: {error}"
     if len({snapshot.kube_system_uid for snapshot in intact.values()}) > 1:
         raise RefusedError("the masters hold data of different clusters: choose a master with --from")
@@ -204,18 +204,18 @@ async def _find_candidates(
     return rank_candidates(candidates), failed
 
 
-async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | NoSnapshotError:
+async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | SnapshotJobError:
     """Describe a member by the last entry of its WAL. If that fails, return the error instead of raising it."""
     if facts.member.config is None:
-        return NoSnapshotError("its etcd configuration cannot be read")
+        return SnapshotJobError("its etcd configuration cannot be read")
     output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)
     if output.exit_code != 0:
         printed = output.stdout[:200].decode("utf-8", "replace").strip()
-        return NoSnapshotError(output.detail or printed or str(output.failure))
+        return SnapshotJobError(output.detail or printed or str(output.failure))
     try:
         return read_candidate(facts, output.stdout)
     except WalError as error:
-        return NoSnapshotError(str(error))
+        return SnapshotJobError(str(error))
 
 
 async def _salvage_member(
@@ -227,7 +227,7 @@ async def _salvage_member(
     run: str,
     local_binary: Path | None,
 ) -> SnapshotFacts:
-    """Salvage one member's data into the spool's temporary file ``name``. Raises NoSnapshotError."""
+    """Salvage one member's data into the spool's temporary file ``name``. Raises SnapshotJobError."""
     etcd = facts.member.config
     assert etcd is not None
     async with remote_snapshot_job(cluster, facts, run) as job:

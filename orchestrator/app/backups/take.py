@@ -17,7 +17,7 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
-from orchestrator.app.sources.remote_snapshot import NoSnapshotError, take_snapshot
+from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
     backup_candidates,
@@ -150,7 +150,7 @@ async def _take_snapshots(
         part = parts[facts.host]
         try:
             snapshots.append(_SpooledSnapshot(facts, part, await take_snapshot(cluster, facts, spool, part, run)))
-        except NoSnapshotError as error:
+        except SnapshotJobError as error:
             failed[facts.host] = str(error)
             cluster.reporter.note(f"{facts.host}: {error}")
         else:

@@ -43,8 +43,8 @@ from orchestrator.kubernetes.nodes import Node, NodesReader
 from orchestrator.ports import Reporter
 
 _SINGLE_MASTER_HINT = (
-    "whether there are more masters: on a new disk, etcd forgets the others; if there are more, run init against "
-    "another one, or pass a backup with --snapshot"
+    "whether there are more masters: a master whose etcd disk was replaced does not know the others; if there are "
+    "more, run init against one of them, or pass a backup with --snapshot"
 )
 """Printed after the label "unknown", like every entry of ``ClusterDiscovery.unknown``."""
 
@@ -67,8 +67,7 @@ class ClusterDiscovery:
     Attributes:
         draft: The draft of the inventory.
         unreachable: For each host of the draft that cannot be reached yet, the reason.
-        unknown: What could not be determined. Each entry is printed after the label "unknown", so it starts with the
-            missing information, as in "the workers: cannot read the Nodes".
+        unknown: What could not be determined, each in the form "WHAT: WHY", and printed after the label "unknown".
     """
 
     draft: Draft
@@ -114,7 +113,7 @@ async def discover_cluster(
     )
     draft = replace(
         seed,
-        cluster=name or derive_cluster_name(masters),
+        cluster=to_valid_name(name) if name else derive_cluster_name(masters),
         distribution=distribution,
         masters=masters,
         api_servers=hosts.api_servers,
@@ -183,7 +182,7 @@ async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, .
     try:
         return await read_live_nodes(cluster, facts), ()
     except ResponseError as error:
-        hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); name a backup with --snapshot"
+        hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); pass a backup with --snapshot"
         return (), (hint,)
 
 

@@ -78,4 +78,6 @@ async def find_ready_api_server(cluster: Cluster) -> HostApiClient:
             return client
         faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.responses[0].message}'}")
     cluster.require_masters_connected()
-    raise UnreachableError(f"no API server responds: {'; '.join(faults) or 'no host has one'}", suggest_command("check"))
+    raise UnreachableError(
+        f"no API server responds: {'; '.join(faults) or 'no host has one'}", suggest_command("check")
+    )

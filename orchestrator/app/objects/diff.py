@@ -14,7 +14,7 @@ from orchestrator.core.report.objects import ChangedObject
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
-from orchestrator.kubernetes.registry import ObjectKey, read_key
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.store import ObjectStore, StoredObject, checksum
 
 
@@ -96,7 +96,7 @@ class _ObjectCollector:
         self.objects: list[StoredObject] = []
 
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
-        key = read_key(self._prefix, user_key)
+        key = parse_key(self._prefix, user_key)
         if key in self._keys:
             self.objects.append(StoredObject(key, read_value(pair), revision, user_key))
 

@@ -1,4 +1,4 @@
-"""Write the objects that `recover` has planned to the cluster, and report those that could not be recovered.
+"""Apply the plan of `recover`: write its objects to the cluster, and report those that could not be recovered.
 
 An item is one object together with the action that is planned for it.
 """
@@ -115,7 +115,7 @@ class _RecoveryWriter:
         )
 
     def has_pending_patches(self) -> bool:
-        """Return whether a written object still lacks its `managedFields`, or a reference to an owner that exists."""
+        """Return whether a written object can be patched now, to add `managedFields` or link it to a new owner."""
         return any(self._can_patch(item) for item in self._incomplete.values())
 
     def _can_patch(self, item: RecoveryItem) -> bool:
@@ -147,7 +147,7 @@ class _RecoveryWriter:
         """Return the failures, and the remarks on the objects that were written."""
         orphans = dict.fromkeys(self._incomplete, "without its owner, which was not recovered")
         remarks = {key: remark for key, remark in (orphans | self._remarks).items() if key not in self._failed}
-        return RecoveryOutcome(self._failed, remarks)
+        return RecoveryOutcome(self._failed, remarks, self._written)
 
 
 def recovery_error(
@@ -163,7 +163,7 @@ def recovery_error(
         for item in recovery.items
         if item.action in (RecoveryAction.CONFLICT, RecoveryAction.UNREADABLE)
     } | dict(failed)
-    error_type = HaltedError if len(failed) < len(recovery.items_to_write) else RefusedError
+    error_type = HaltedError if outcome.written else RefusedError
     if blocked:
         lines = truncate_list([f"{kubectl_name(key)}: {reason}" for key, reason in blocked.items()])
         can_continue = failed or any(item.action is RecoveryAction.CONFLICT for item in recovery.items)
@@ -175,7 +175,10 @@ def recovery_error(
         for key, dependent in recovery.missing_dependencies.items()
     ]
     return (
-        error_type(one_per_line("some objects cannot work yet", truncate_list(problems)), recover_missing)
+        error_type(
+            one_per_line("some objects still lack something that they depend on", truncate_list(problems)),
+            recover_missing,
+        )
         if problems
         else None
     )

@@ -14,7 +14,7 @@ from orchestrator.core.objects.label_selector import parse_selector
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
-from orchestrator.kubernetes.fields import encryption_key
+from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 
@@ -123,7 +123,7 @@ class RecoverySource:
 
     async def _keys_for(self, stored: list[StoredObject]) -> EncryptionKeys:
         """Return the encryption keys, fetching them on first need, and record which of the objects are encrypted."""
-        encrypted = {entry.key for entry in stored if encryption_key(entry.value)}
+        encrypted = {entry.key for entry in stored if encryption_key_name(entry.value)}
         self.encrypted |= encrypted
         if encrypted and self._keys is None:
             self._keys = await self.fetch_keys()

@@ -63,13 +63,13 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
             first_index = min(source.segments[0].first_index for source in sources)
             inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
             sequence = await wal.read(inference, sources)
-            if sequence.used and (allows_gaps or not sequence.obstacle):
-                if not (inference.has_gap or sequence.obstacle):  # a late joiner's WAL starts later: no gap
+            if sequence.used and (allows_gaps or not sequence.stop_reason):
+                if not (inference.has_gap or sequence.stop_reason):  # a late joiner's WAL starts later: no gap
                     gap = ""
                 used = tuple(dict.fromkeys(map(str, sequence.used)))
                 yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)
                 return
-            gap = sequence.obstacle
+            gap = sequence.stop_reason
     raise RefusedError(f"no WAL can be read: {gap}")
 
 

@@ -15,7 +15,7 @@ from orchestrator.adapters.stores.spool import Spool, create_private_file
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
-from orchestrator.app.sources.remote_snapshot import NoSnapshotError, remote_snapshot_job
+from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
@@ -62,7 +62,7 @@ class RealEtcd:
                 self.wal.reporter.note(f"confirming the replay with etcd {self.local.version} on this laptop")
                 return await _replay_on_laptop(self.local, directory)
             return await self._replay_on_any_master(directory)
-        except (NoSnapshotError, ResponseError) as error:
+        except (SnapshotJobError, ResponseError) as error:
             raise OrchestratorError(
                 f"no real etcd could confirm the replay: {error}; name another binary with --etcd FILE"
             ) from error
@@ -76,9 +76,9 @@ class RealEtcd:
             self.wal.reporter.note(f"confirming the replay with a temporary etcd on {facts.host}")
             try:
                 return await _replay_on_master(self.wal.cluster, facts, directory, self.upload)
-            except (NoSnapshotError, ResponseError) as error:
+            except (SnapshotJobError, ResponseError) as error:
                 reasons.append(f"{facts.host}: {error}")
-        raise NoSnapshotError("; ".join(reasons))
+        raise SnapshotJobError("; ".join(reasons))
 
 
 def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) -> RealEtcd | None:

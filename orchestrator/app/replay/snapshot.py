@@ -82,8 +82,8 @@ async def replay_snapshot(
         recorder = RequestRecorder(recorded)
         replay = _start_replay(source, base, scratch, recorder if real_etcd else None)
         sequence = await wal.read(replay)
-        obstacle = "; ".join(filter(None, (sequence.obstacle, sequence.obstacle and wal.unread_note)))
-        position = locate(replay, request.point, prefix, obstacle)
+        stop_reason = "; ".join(filter(None, (sequence.stop_reason, sequence.stop_reason and wal.unread_note)))
+        position = locate(replay, request.point, prefix, stop_reason)
         checks = await check_replay(replay, sequence, wal)
         reporter.note(f"writing the snapshot of revision {position.revision}")
         writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
@@ -136,7 +136,7 @@ async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spo
         replay = _start_replay(source, base, scratch, None)
         sequence = await wal.read(replay)
         if replay.index < facts.raft_index:
-            reason = sequence.obstacle or sequence.end_note or "the WAL ends before it"
+            reason = sequence.stop_reason or sequence.end_note or "the WAL ends before it"
             raise RefusedError(f"the plan's revision {facts.revision} cannot be replayed again: {reason}")
         position = ReplayPosition(facts.raft_index, facts.revision)
         await asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=facts.is_confirmed)

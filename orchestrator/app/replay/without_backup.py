@@ -16,7 +16,7 @@ from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.sources.locations import private_spool
-from orchestrator.app.sources.remote_snapshot import NoSnapshotError, take_snapshot
+from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import Point, describe_point
@@ -58,7 +58,7 @@ async def _take_snapshot(cluster: Cluster, spool: Spool) -> Path:
         cluster.reporter.note(f"taking a snapshot on {facts.host}, before a compaction discards the deleted objects")
         try:
             await take_snapshot(cluster, facts, spool, "present", new_run_id(cluster.clock))
-        except NoSnapshotError as error:
+        except SnapshotJobError as error:
             reasons.append(f"{facts.host}: {error}")
         else:
             return spool.part_path("present")

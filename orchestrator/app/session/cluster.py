@@ -25,7 +25,7 @@ from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import Observation, observe, raise_if_unreachable
-from orchestrator.engine.stop import StopRequest
+from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
@@ -62,7 +62,7 @@ class Cluster:
     connections: Connections
     clock: SystemClock
     reporter: Reporter
-    stop: StopRequest = field(default_factory=StopRequest)
+    stop: StopState = field(default_factory=StopState)
     host_key: Callable[[str], str] = lambda _: ""
     public_key: Callable[[str], str] = lambda _: ""
     ssh_port: Callable[[str], int] = lambda _: 0
@@ -155,7 +155,7 @@ async def open_cluster(
     templates = read_templates()
     deferred_roles = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
     names = [host.name for host in inventory.hosts if host.role not in deferred_roles and host.name not in late_outputs]
-    stop = StopRequest()
+    stop = StopState()
     with stop_on_signals(stop):
         async with ConnectionPool(
             inventory, templates, SudoPasswords(inventory).password_for, timeouts=_host_timeouts()

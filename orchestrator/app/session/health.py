@@ -21,7 +21,7 @@ from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
-from orchestrator.kubernetes.registry import read_key
+from orchestrator.kubernetes.registry import parse_key
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
@@ -70,7 +70,7 @@ async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Findi
     counts, names = Counter[str](), NameBudget()
 
     def add(key: bytes, _revision: int) -> None:
-        resource = read_key(facts.api.etcd_prefix.encode() + b"/", key).resource
+        resource = parse_key(facts.api.etcd_prefix.encode() + b"/", key).resource
         if resource not in counts:
             names.charge(resource, 100)
         counts[resource] += 1

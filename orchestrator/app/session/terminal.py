@@ -10,7 +10,7 @@ import tty
 from contextlib import suppress
 from pathlib import Path
 
-from orchestrator.engine.stop import StopRequest, record_signal
+from orchestrator.engine.stop import StopState, record_signal
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -21,7 +21,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
     signal cancels the command.
     """
 
-    def __init__(self, stop: StopRequest) -> None:
+    def __init__(self, stop: StopState) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
         self._previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
@@ -39,10 +39,10 @@ class stop_on_signals:  # noqa: N801 - used as a statement
             signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
-        record_signal(number, during_a_run=self._stop.is_graceful)
+        record_signal(number, during_a_run=self._stop.is_plan_running)
         is_repeated = bool(self._stop.signal_number)
         self._stop.signal_number = number
-        if is_repeated or number == signal.SIGHUP or not self._stop.is_graceful:
+        if is_repeated or number == signal.SIGHUP or not self._stop.is_plan_running:
             if self._task:
                 self._task.cancel()
             return

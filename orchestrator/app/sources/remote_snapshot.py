@@ -1,7 +1,7 @@
 """Create a snapshot on a master, download and verify it, and delete the master's copy.
 
-On the master, each job is a small run: it has an id and a directory of its own, in which its steps are recorded. On the
-laptop, the snapshot is downloaded into a spool, which is a private directory for temporary files.
+Each snapshot gets an id and a directory on the master, which records the commands that were run for it. On the laptop,
+the snapshot is downloaded into a spool, which is a private directory for temporary files.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _SWEEP = "backup.sweep"
 _TAKE, _STAGE_ETCD = "backup.take", "stage.etcd"
 
 
-class NoSnapshotError(Exception):
+class SnapshotJobError(Exception):
     """A master could not provide a snapshot. The message gives the reason."""
 
 
@@ -44,11 +44,11 @@ class NoSnapshotError(Exception):
 class RemoteSnapshotJob:
     """The creation of one snapshot on one master.
 
-    All methods raise NoSnapshotError if they fail.
+    The methods raise SnapshotJobError if the master or the connection fails.
 
     Attributes:
         directory: The run's directory on the master, in which the snapshot is created.
-        attempt: The name under which the master records this process's steps.
+        attempt: The id of this invocation, with which the master tags each step's log.
     """
 
     cluster: Cluster
@@ -60,11 +60,14 @@ class RemoteSnapshotJob:
         """Run a script on the master as the step named ``step``, and return its output."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
-            raise NoSnapshotError(f"the snapshot failed: {outcome.last_line}")
+            raise SnapshotJobError(f"the snapshot failed: {outcome.last_line}")
         return outcome.log
 
     async def stage_etcd(self, etcd: EtcdConfig, local_binary: Path | None) -> str:
-        """Return the path of an etcd binary on the master: the laptop's, the member's own, or a copy from its image."""
+        """Make an etcd binary available on the master, and return its path.
+
+        Upload ``local_binary`` if it is given. Otherwise use the installed binary, or copy the one in etcd's image.
+        """
         if etcd.program and not local_binary:
             return etcd.program
         binary = f"{self.directory}/etcd"
@@ -82,7 +85,7 @@ class RemoteSnapshotJob:
         on_progress = partial(self.cluster.reporter.transfer_progress, host, total_bytes=source.size_bytes)
         outcome = await self.remote.push(source, f"{self.directory}/{name}", "", self.attempt, on_progress)
         if outcome.result is not ActionResult.DONE:
-            raise NoSnapshotError(f"cannot copy {path}: {outcome.last_line}")
+            raise SnapshotJobError(f"cannot copy {path}: {outcome.last_line}")
 
     async def download(self, spool: Spool, name: str) -> SnapshotFacts:
         """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
@@ -91,16 +94,16 @@ class RemoteSnapshotJob:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
             spool.discard(name)  # an earlier download from another master may have left this file
             if reason := spool.disk_space_problem(size_bytes):
-                raise NoSnapshotError(f"its snapshot does not fit: {reason}")
+                raise SnapshotJobError(f"its snapshot does not fit: {reason}")
             received = await spool.receive(
                 name,
                 self.remote.read(path, size_bytes),
                 lambda done: self.cluster.reporter.transfer_progress(self.remote.name, done, size_bytes),
             )
         except HostReadError as error:
-            raise NoSnapshotError(str(error)) from error
+            raise SnapshotJobError(str(error)) from error
         if received != sha256:
-            raise NoSnapshotError("the received file differs from the sent one: wrong sha256")
+            raise SnapshotJobError("the received file differs from the sent one: wrong sha256")
         return verify_download(spool.part_path(name))
 
 
@@ -108,15 +111,15 @@ class RemoteSnapshotJob:
 async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> AsyncIterator[RemoteSnapshotJob]:
     """Prepare a master for taking a snapshot, and yield the job.
 
-    On exit the master's copy is deleted, because it contains every Secret of the cluster. Raises NoSnapshotError.
+    On exit the master's copy is deleted, because it contains every Secret of the cluster. Raises SnapshotJobError.
     """
     host, attempt = facts.host, new_attempt_name(1)
     remote, state_directory = cluster.remotes[host], cluster.inventory.host(host).paths.state
     if facts.machine.state_disk and facts.machine.state_disk.free_bytes < facts.volume.data_bytes:
-        raise NoSnapshotError(f"not enough free space in {state_directory} for a copy of its data")
+        raise SnapshotJobError(f"not enough free space in {state_directory} for a copy of its data")
     settle_result = await remote.settle(run, attempt, _SETTLE_S)
     if not settle_result.ok:
-        raise NoSnapshotError(settle_result.detail or "another run is in progress there")
+        raise SnapshotJobError(settle_result.detail or "another run is in progress there")
     job = RemoteSnapshotJob(cluster, remote, f"{state_directory}/{run}", attempt)
     try:
         await remote.run_action(_SWEEP, attempt, cluster.command(Script(file=step_script(_SWEEP))))
@@ -130,7 +133,7 @@ async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> A
 
 
 async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
-    """Take a member's snapshot into the spool's file ``name``, and return its facts. Raises NoSnapshotError."""
+    """Take a member's snapshot into the spool's file ``name``, and return its facts. Raises SnapshotJobError."""
     script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
     async with remote_snapshot_job(cluster, facts, run) as job:
         await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
@@ -138,12 +141,12 @@ async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: 
 
 
 def verify_download(part: Path) -> SnapshotFacts:
-    """Verify a snapshot in a spool, and return its facts with those of its cluster. Raises NoSnapshotError."""
+    """Verify a snapshot in a spool, and describe it and the Kubernetes cluster in it. Raises SnapshotJobError."""
     reader = ContentsReader()
     try:
         facts = open_snapshot(part, reader).facts
     except SnapshotError as error:
-        raise NoSnapshotError(
+        raise SnapshotJobError(
             error.message.replace(f"snapshot {part}: ", "").removesuffix(f"; {error.remedy}")
         ) from error
     return facts.model_copy(update=reader.result().cluster_facts)

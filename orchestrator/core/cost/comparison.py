@@ -28,7 +28,7 @@ from orchestrator.core.model.cost import (
 from orchestrator.core.text import format_utc
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
 from orchestrator.kubernetes.contents import Contents
-from orchestrator.kubernetes.registry import read_key
+from orchestrator.kubernetes.registry import parse_key
 
 if TYPE_CHECKING:
     from orchestrator.core.hosts.host_facts import HostFacts
@@ -103,7 +103,7 @@ class KeyComparison:
             tally.total += 1
             tally.names.append(name_prefix + name.decode("utf-8", "replace"))
             return
-        key = read_key(self._prefix, user_key)
+        key = parse_key(self._prefix, user_key)
         group = key.resource, key.namespace, change
         if key.namespace and group not in self._tallies and self._name_budget.used_bytes > MAX_NAMES_BYTES // 2:
             group = key.resource, OTHER_NAMESPACES, change

@@ -125,10 +125,12 @@ class RecoveryOutcome:
     Attributes:
         failed: For each object that could not be written, the reason.
         remarks: For each object that was not written exactly as planned, a description of the difference.
+        written: The number of objects that were written. It includes those that then failed to get their owners.
     """
 
     failed: Mapping[ObjectKey, str]
     remarks: Mapping[ObjectKey, str] = field(default_factory=dict)
+    written: int = 0
 
 
 def sort_for_writing(items: Iterable[RecoveryItem]) -> tuple[RecoveryItem, ...]:

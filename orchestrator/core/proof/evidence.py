@@ -29,7 +29,7 @@ from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.members import HashKv, ResponseError, Status, parse_hash_kv, parse_range, parse_status
 from orchestrator.frozen import Frozen, HashNumber
-from orchestrator.kubernetes.registry import read_key
+from orchestrator.kubernetes.registry import parse_key
 
 _LEASES, _NODE_LEASES = "leases", "kube-node-lease"
 _ROW_BYTES = 600  # the estimated memory for one recorded name, apart from its text
@@ -200,7 +200,7 @@ class KeyCensus:
 
     def add(self, key: bytes, mod_revision: int) -> None:
         """Count a live key. Raises ``ResponseError`` if the recorded names take too much memory."""
-        object_key = read_key(self.prefix.encode(), key)
+        object_key = parse_key(self.prefix.encode(), key)
         is_lease = (object_key.resource, object_key.namespace) == (_LEASES, _NODE_LEASES)
         if is_lease or object_key.resource in (NODES, MASTER_LEASES) or object_key.resource not in self._counts:
             self._names.charge(object_key.resource + object_key.name, _ROW_BYTES)

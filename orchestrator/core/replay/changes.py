@@ -11,7 +11,7 @@ from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.kubernetes.api_groups import NOT_SERVED
 from orchestrator.kubernetes.deletion import is_being_deleted
-from orchestrator.kubernetes.registry import ObjectKey, read_key
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
 
 NAMESPACES = "namespaces"
 _ROUTINE_RESOURCES = frozenset(("leases", "events", *NOT_SERVED))
@@ -63,7 +63,9 @@ class ChangeFilter:
 
     def may_want(self, key: bytes) -> bool:
         """Filter keys early to save memory: reject most leases and events, unless the filter selects them."""
-        return not _ROUTINE_KEY.match(key) or bool(self.resource and find_resource(self.resource, {"leases", "events"}))
+        return not _ROUTINE_KEY.match(key) or bool(
+            self.resource and find_resource(self.resource, {*_ROUTINE_RESOURCES})
+        )
 
 
 def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFilter) -> list[ObjectChange]:
@@ -98,7 +100,7 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple
     deleting: dict[ObjectKey, ObjectChange] = {}
     deleted: dict[ObjectKey, ObjectChange] = {}
     for write in writes:
-        key = read_key(prefix, write.key)
+        key = parse_key(prefix, write.key)
         namespace_deletion = deleting.get(ObjectKey(NAMESPACES, "", key.namespace))
         if key not in deleting:
             verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED

@@ -28,7 +28,7 @@ class GapError(ForeignWalError):
         self.last_missing = last_missing
 
 
-class InexactError(ValueError):
+class UnreplayableEntryError(ValueError):
     """No copy can continue the sequence, because the next entry's effect is uncertain or contradicts the state."""
 
 
@@ -50,7 +50,7 @@ class EntryConsumer(Protocol):
         """Prepare for the entries of another copy, which may overlap with the entries received so far."""
 
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
-        """Take the next entry of the current copy. Raises ``ForeignWalError`` or ``InexactError``."""
+        """Take the next entry of the current copy. Raises ``ForeignWalError`` or ``UnreplayableEntryError``."""
 
 
 def require_no_gap(last_index: int, entry: RaftEntry) -> None:
@@ -101,7 +101,7 @@ class WalSequence:
                 self._feed_consumer(source, entry, owner)
             if is_last:
                 self._finish(source, owner)
-        except InexactError as error:
+        except UnreplayableEntryError as error:
             self._inexact_reason, self._segments = str(error), []
         except ForeignWalError as error:
             if isinstance(error, GapError):
@@ -119,7 +119,7 @@ class WalSequence:
         self._segments = []
 
     @property
-    def obstacle(self) -> str:
+    def stop_reason(self) -> str:
         """Why reading stopped before the end of the WAL; empty if it reached the end."""
         if self._inexact_reason:
             return self._inexact_reason
@@ -138,7 +138,7 @@ class WalSequence:
         if self._uncommitted_count:
             entries = pluralize(self._uncommitted_count, "last write")
             return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
-        return self.obstacle
+        return self.stop_reason
 
     def _reopen_after_gaps(self) -> None:
         """Make a copy readable again once another has filled its gap. The segment with the gap may be read again."""

@@ -20,7 +20,7 @@ from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import KeyVersion, decode_version, revision_key, split_entry
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
-from orchestrator.kubernetes.registry import read_key
+from orchestrator.kubernetes.registry import parse_key
 
 LOST_VALUE = b""
 """Placeholder for a value that cannot be recovered. It is unambiguous, because Kubernetes stores no empty values."""
@@ -87,7 +87,7 @@ def _deletion_start(snapshot: ParsedSnapshot, log: InferredLog | None, point: Be
     )
     deletions = Deletions()
     for revision, key, value in heapq.merge(logged, recent, key=lambda write: write[0]):
-        deletions.add(read_key(prefix, key), value, revision)
+        deletions.add(parse_key(prefix, key), value, revision)
     if (start := deletions.find(point)) is None:
         raise RefusedError(
             f"no deletion matches {point} in the members' history; name another point with --at, or a backup with "

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import chain
 
-from orchestrator.core.replay.reading import ForeignWalError, InexactError, require_no_gap
+from orchestrator.core.replay.reading import ForeignWalError, UnreplayableEntryError, require_no_gap
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
 from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.history import NO_POSITION, KeyVersion, ScratchFile, decode_version, split_entry
@@ -28,7 +28,7 @@ from orchestrator.etcd.requests import (
     Txn,
     UnsupportedError,
     decode_request,
-    decode_user,
+    decode_sender,
 )
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.etcd.state_machine import StateMachine
@@ -152,7 +152,8 @@ class Replay:
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
         """Apply the next entry of a WAL, or compare the entry with the state if it has been applied already.
 
-        Raises ``ForeignWalError`` or ``InexactError``, and then leaves the state as it was after the previous entry.
+        Raises ``ForeignWalError`` or ``UnreplayableEntryError``, and then leaves the state as it was after the previous
+        entry.
         """
         if entry.raft_index <= self.index:
             self._observe_overlap(entry)
@@ -169,7 +170,9 @@ class Replay:
             if not is_applied:
                 self._apply(entry)
         except (UnsupportedError, wire.WireError) as error:
-            raise InexactError(f"entry {entry.raft_index} cannot be replayed exactly: it is {error}") from error
+            raise UnreplayableEntryError(
+                f"entry {entry.raft_index} cannot be replayed exactly: it is {error}"
+            ) from error
         if not self.terms or self.terms[-1][1] != entry.term:
             self.terms.append((entry.raft_index, entry.term))
         self.last_entry = entry
@@ -247,9 +250,9 @@ class Replay:
         if request is None:
             return
         if self.base.facts.auth_enabled and isinstance(request, Txn | Put | DeleteRange | LeaseRevoke):
-            user, auth_revision = decode_user(entry.data)
+            user, auth_revision = decode_sender(entry.data)
             if user not in self._root_users or auth_revision < self._auth_revision:
-                raise UnsupportedError("a request whose permissions etcd checks, of a user without the role root")
+                raise UnsupportedError("a request with an outdated login, or by a user without the role root")
         if isinstance(request, Txn):
             self._check_expected_revision(request, entry.raft_index)
         changes = self.machine.apply(request, entry.raft_index)
@@ -261,7 +264,7 @@ class Replay:
             self.clock.add(change.key, change.value, change.mod_revision)
 
     def _check_expected_revision(self, txn: Txn, index: int) -> None:
-        """Check that a Kubernetes update expects a revision that its key had in the replay. Raises ``InexactError``.
+        """Check that a Kubernetes update expects a revision that its key had in the replay, or else raise.
 
         The API server read the expected revision from the real cluster. If the replay has one write too few or too
         many, nearly all later updates fail this check.
@@ -276,9 +279,10 @@ class Replay:
                 elif expected > self.machine.revision or (
                     state.version and self._key_never_had_revision(state.position, expected)
                 ):
-                    raise InexactError(
-                        f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which the "
-                        "replay has not made: the snapshot is from another history, or from a member that had diverged"
+                    raise UnreplayableEntryError(
+                        f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that "
+                        "key never had in the replay: the snapshot is from another history, or from a member that "
+                        "had diverged"
                     )
 
     def _key_never_had_revision(self, position: int, revision: int) -> bool:

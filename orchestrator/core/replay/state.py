@@ -16,7 +16,7 @@ from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import revision_key, split_entry
 from orchestrator.etcd.requests import AlarmChange, Compaction, LeaseGrant, LeaseRevoke
-from orchestrator.kubernetes.registry import read_key
+from orchestrator.kubernetes.registry import parse_key
 
 UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
 """bbolt's transaction number in a replayed file that no real etcd has confirmed.
@@ -33,16 +33,16 @@ class ReplayPosition:
     revision: int
 
 
-def locate(replay: Replay, point: Point, prefix: bytes, obstacle: str) -> ReplayPosition:
+def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> ReplayPosition:
     """Return the position of a point. ``prefix`` is Kubernetes' key prefix, such as `/registry/`.
 
-    ``obstacle`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point is
-    outside what was replayed, and UsageError if it is ambiguous.
+    ``stop_reason`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point
+    is outside what was replayed, and UsageError if it is ambiguous.
     """
     first, last = replay.base.facts.revision, replay.machine.revision
-    if obstacle and not _is_within_replayed_part(replay, point):
+    if stop_reason and not _is_within_replayed_part(replay, point):
         raise RefusedError(
-            f"the replay ends early: {obstacle}; the nearest point is revision {last}", suggest_point(last)
+            f"the replay ends early: {stop_reason}; the nearest point is revision {last}", suggest_point(last)
         )
     match point:
         case AtEnd():
@@ -78,7 +78,7 @@ def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
 def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
     deletions, suffix, namespaces = Deletions(), f"/{point.name}".encode(), prefix + b"namespaces/"
     for version in replay.versions(lambda key: key.endswith(suffix) or key.startswith(namespaces)):
-        deletions.add(read_key(prefix, version.key), version.value if version.version else None, version.mod_revision)
+        deletions.add(parse_key(prefix, version.key), version.value if version.version else None, version.mod_revision)
     if (revision := deletions.find(point)) is None:
         raise RefusedError(
             f"no deletion matches {point} from revision {replay.base.facts.revision} to {replay.machine.revision}; "

@@ -19,7 +19,7 @@ from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_point
 from orchestrator.kubernetes.deletion import is_being_deleted
-from orchestrator.kubernetes.fields import ObjectError, encryption_key
+from orchestrator.kubernetes.fields import ObjectError, encryption_key_name
 from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -110,7 +110,7 @@ class Deletions:
 
     def add(self, key: ObjectKey, value: bytes | None, revision: int) -> None:
         """Record a write. A value of None is a deletion."""
-        if value is not None and encryption_key(value):
+        if value is not None and encryption_key_name(value):
             self.encrypted.add(key)
         if (value is None or is_being_deleted(value)) and key not in self._marked:
             self._marked.add(key)

@@ -23,26 +23,22 @@ from orchestrator.core.text import format_duration, pluralize, printable
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 """The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
 _CHANGE_EFFECTS = {
-    ChangeKind.CREATED: "created since, and will be deleted",
-    ChangeKind.CHANGED: "changed since, and will be reverted",
-    ChangeKind.DELETED: "deleted since, and will be restored",
+    ChangeKind.CREATED: "created after the snapshot will be deleted",
+    ChangeKind.CHANGED: "changed after the snapshot will be reverted",
+    ChangeKind.DELETED: "deleted after the snapshot will be restored",
 }
 _OTHER_HISTORY = (
     "the live cluster is not a later state of this snapshot: it has since been restored from another snapshot, or the "
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (VOLUMES, ChangeKind.CREATED, "volumes that will have no PersistentVolume (their disks stay)"),
-    (
-        ATTACHMENTS,
-        ChangeKind.CREATED,
-        "disks attached since, which nothing will detach (do it at the storage provider)",
-    ),
-    (ATTACHMENTS, ChangeKind.DELETED, "disks detached since, which count as attached (delete these VolumeAttachments)"),
-    (NODES, ChangeKind.CREATED, "nodes that joined since (each registers again when its kubelet restarts)"),
-    (NODES, ChangeKind.DELETED, "nodes that left since, and will reappear"),
-    (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined since"),
-    (MASTER_LEASES, ChangeKind.DELETED, "API servers that left since, and will be endpoints until their lease ends"),
+    (VOLUMES, ChangeKind.CREATED, "newer PersistentVolumes will be removed, but their disks remain"),
+    (ATTACHMENTS, ChangeKind.CREATED, "Kubernetes will not detach these disks; detach them at the storage provider"),
+    (ATTACHMENTS, ChangeKind.DELETED, "detached disks will count as attached; delete these VolumeAttachments"),
+    (NODES, ChangeKind.CREATED, "nodes that joined after the snapshot register again when their kubelet restarts"),
+    (NODES, ChangeKind.DELETED, "nodes that left after the snapshot will reappear"),
+    (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined after the snapshot"),
+    (MASTER_LEASES, ChangeKind.DELETED, "removed API servers will be Service endpoints until their leases expire"),
 )
 
 
@@ -54,11 +50,11 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
         compared = f"nothing: {cost.reason}"
     lines = [("compared", compared)]
     if not cost.one_history:
-        lines.append(("another history", _OTHER_HISTORY))
+        lines.append(("mismatch", _OTHER_HISTORY))
     if cost.snapshot_clock_utc and cost.lost_s is not None:
         renewed_at = f"{cost.snapshot_clock_utc[:19]}Z"
         time_lost = format_duration(cost.lost_s)
-        lines.append(("time lost", f"{time_lost}: the newest lease in the snapshot was renewed at {renewed_at}"))
+        lines.append(("time lost", f"{time_lost}: the snapshot dates from about {renewed_at}, its last lease renewal"))
     lines += [
         ("note", f"{description}: {_format_names(changes)}")
         for resource, change, description in _NOTABLE_CHANGES
@@ -68,8 +64,8 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     if returning.total:
         shown = Changes(total=returning.total, names=cost.returning_volumes)
         lines.append(("note", f"PersistentVolumes that come back, whose disks may be gone: {_format_names(shown)}"))
-    if cost.compared_with and not durable_resources(cost):
-        lines.append(("", "nothing was created, changed or deleted since"))
+    if cost.compared_with and cost.one_history and not durable_resources(cost):
+        lines.append(("", "nothing was created, changed or deleted after the snapshot"))
     if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
         lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))
@@ -77,7 +73,7 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
 
 
 def change_heading(cost: Cost, change: ChangeKind) -> str:
-    """Return the heading for one kind of change, such as `+ 12 objects created since, and will be deleted`."""
+    """Return the heading for one kind of change, such as `+ 12 objects created after the snapshot will be deleted`."""
     total = sum(row.changes(change).total for row in durable_resources(cost))
     return f"{CHANGE_MARKS[change]} {pluralize(total, 'object')} {_CHANGE_EFFECTS[change]}"
 

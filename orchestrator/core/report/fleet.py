@@ -83,7 +83,7 @@ def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
     yield "CLUSTER", "VERDICT", "AGE", "WHAT"
     for result in results:
         first, *others = result.what.splitlines() or [""]
-        summary = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more)" if others[1:] else "")
+        summary = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more lines)" if others[1:] else "")
         yield result.cluster, result.verdict, "" if result.age_s is None else format_duration(result.age_s), summary
 
 

@@ -111,7 +111,7 @@ def format_loss_counts(cost: Cost) -> str:
             "how many will change is unknown"
         )
     if not summary.created + summary.changed + summary.deleted:
-        return "nothing was created, changed or deleted since"
+        return "nothing was created, changed or deleted after the snapshot"
     return (
         f"{pluralize(summary.created, 'object')} will be deleted, {summary.changed:,} reverted and "
         f"{summary.deleted:,} brought back"

@@ -13,7 +13,7 @@ from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import CHANGE_MARKS
 from orchestrator.core.text import printable, strip_controls
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.fields import encryption_key
+from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.schema import UnknownField
 from orchestrator.kubernetes.store import StoredObject
@@ -89,7 +89,7 @@ def object_rows(objects: Iterable[StoredObject]) -> Iterator[tuple[str, ...]]:
     """Yield a header and a row for each object, with its last revision and the key that encrypts it at rest."""
     yield "object", "namespace", "revision", "encrypted"
     for stored in objects:
-        key = printable(" ".join(encryption_key(stored.value) or "-"))
+        key = printable(" ".join(encryption_key_name(stored.value) or "-"))
         yield f"{stored.key.resource}/{stored.key.name}", stored.key.namespace or "-", str(stored.revision), key
 
 
@@ -114,7 +114,9 @@ def counts_json(counts: Mapping[tuple[str, str], int], namespace: str = "") -> R
 def objects_json(objects: Iterable[StoredObject]) -> ObjectsDocument:
     """Build the document that lists the objects, each with the revision at which it was last written."""
     rows = (
-        ObjectEntry(**stored.key._asdict(), revision=stored.revision, is_encrypted=bool(encryption_key(stored.value)))
+        ObjectEntry(
+            **stored.key._asdict(), revision=stored.revision, is_encrypted=bool(encryption_key_name(stored.value))
+        )
         for stored in objects
     )
     return ObjectsDocument(objects=tuple(rows))

@@ -95,7 +95,7 @@ def replay_command(crashed, point, target, *options, base=None, members=MEMBERS)
 
 def test_hashkv_equals_the_clusters_at_100_random_revisions(crashed):
     replay, sequence = replay_segment(crashed, crashed.segment())
-    assert sequence.obstacle == ""
+    assert sequence.stop_reason == ""
     observed = [
         revision for revision in crashed.hashes if replay.base.facts.revision < revision <= replay.machine.revision
     ]
@@ -122,7 +122,7 @@ def test_replay_refuses_with_any_one_entry_removed(crashed):
         ]
         commit = commit_record(max(kept[-1].raft_index, (removed or kept[-1]).raft_index))
         replay, sequence = replay_segment(crashed, encode_segments([*map(entry_record, kept), commit], **ids)[0])
-        assert ("it has a gap" in sequence.obstacle) is bool(removed), removed
+        assert ("it has a gap" in sequence.stop_reason) is bool(removed), removed
         assert not removed or replay.index < removed.raft_index
 
 

@@ -15,7 +15,7 @@ def test_every_generated_write_succeeds(tmp_path: Path) -> None:
     segments = {path.name: path.read_bytes() for path in inputs.wal.iterdir()}
     replay = Replay(open_snapshot(inputs.base), MemoryScratch())
     sequence, fetched = read_copies(replay, {"wal": segments})
-    assert (sequence.obstacle, len(fetched), replay.machine.revision) == ("", SEGMENTS, inputs.revision)
+    assert (sequence.stop_reason, len(fetched), replay.machine.revision) == ("", SEGMENTS, inputs.revision)
     assert replay.updates_checked > 0.8 * len(inputs.requests)
     assert replay.machine.compacted > 0
     assert replay.clock.time_at(inputs.revision) is not None

@@ -11,7 +11,7 @@ import pytest
 from orchestrator.app.session import terminal
 from orchestrator.cli.exit import run_command
 from orchestrator.engine import stop
-from orchestrator.engine.stop import StopRequest
+from orchestrator.engine.stop import StopState
 
 
 @pytest.mark.parametrize(("has_begun", "command"), [(False, "check"), (True, "resume")])
@@ -23,7 +23,7 @@ def test_interrupt_suggests_resume_only_during_run(
     monkeypatch.setattr(stop, "_during_a_run", False)
 
     async def work() -> None:
-        with terminal.stop_on_signals(StopRequest(is_graceful=has_begun)):
+        with terminal.stop_on_signals(StopState(is_plan_running=has_begun)):
             signal.raise_signal(signal.SIGINT)
             signal.raise_signal(signal.SIGINT)
             await asyncio.sleep(60)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from orchestrator.core.hosts.host_facts import MemberFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.distros import KUBEADM, KUBLR, SYSTEMD
-from orchestrator.distros.host_files import consolidate_paths
+from orchestrator.distros.host_files import with_cluster_directories
 from tests.support import builders
 from tests.support.builders import altered, etcd_of
 from tests.unit.distros import kubeadm_host as kubeadm
@@ -59,9 +59,18 @@ def test_parent_directory_is_included_only_without_etcd_data() -> None:
     facts = builders.masters(1)["master-1"]
     facts = altered(facts, config=replace(etcd_of(facts), data="/srv/etcd/data", member_path="/srv/etcd/data/member"))
     files = ("/srv/etcd/ca.pem", "/srv/kubernetes/ca.pem", "/etc/ssl/certs/ca.pem", "/var/lib/kubelet/x.yaml")
-    assert consolidate_paths((*files, "", "a b"), facts) == (
+    assert with_cluster_directories((*files, "", "a b"), facts) == (
         "/etc/ssl/certs/ca.pem",
         "/srv/etcd/ca.pem",
         "/srv/kubernetes",
         "/var/lib/kubelet/x.yaml",
     )
+
+
+def test_home_directory_and_pod_volumes_are_not_included() -> None:
+    facts = builders.masters(1)["master-1"]
+    assert with_cluster_directories(["/home/kubeadmin/ca.crt"], facts) == ("/home/kubeadmin/ca.crt",)
+    host = kubeadm.host()
+    host = host.model_copy(update={"paths": host.paths.model_copy(update={"manifests": "/var/lib/kubelet/manifests"})})
+    paths = KUBEADM.config_paths(host, kubeadm.read())
+    assert ("/var/lib/kubelet/manifests" in paths, "/var/lib/kubelet" in paths) == (True, False)

@@ -86,11 +86,13 @@ def test_unit_that_runs_docker_container_is_read() -> None:
 @pytest.mark.parametrize(
     ("script", "what"),
     [
-        ("#!/bin/sh\nexec /opt/etcd/run\n", "a script that does not call `docker run`"),
+        ("#!/bin/sh\nexec /opt/etcd/run\n", "but no `docker run` command"),
         (WRAPPER.replace("--net=host", "-p 2379:2379"), "without the host's network"),
-        (WRAPPER.replace("/etc/etcd.env", "/etc/other.env"), "gets /etc/other.env, but the unit does not have it"),
+        (WRAPPER.replace("/etc/etcd.env", "/etc/other.env"), "--env-file /etc/other.env, which is no EnvironmentFile"),
         (WRAPPER.replace("-v /srv/etcd:/var/lib/etcd:rw", ""), "--data-dir=/var/lib/etcd is in no volume"),
         (WRAPPER.replace("/usr/local/bin/etcd", "/start"), "starts /start, not etcd itself"),
+        (WRAPPER.replace("--memory=0", "-e ETCD_CONFIG_FILE=/etc/etcd.yml"), "/etc/etcd.yml cannot be read"),
+        (WRAPPER.replace("--env-file=/etc/etcd.env", ""), "default.etcd is in no volume"),
         ("#!/bin/sh\ndocker run", "without the host's network"),
     ],
 )

@@ -17,7 +17,7 @@ from orchestrator.etcd.requests import (
     Txn,
     UnsupportedError,
     decode_request,
-    decode_user,
+    decode_sender,
 )
 from orchestrator.etcd.wire import encode
 from tests.support.wal import alarm, compact, grant, kubernetes_write, put, revoke
@@ -89,5 +89,5 @@ def test_size_of_a_transaction_is_bounded_across_its_nested_ones(monkeypatch):
 
 
 def test_user():
-    assert decode_user(put(b"k", b"v") + HEADER) == (b"root", 4)
-    assert decode_user(put(b"k", b"v")) == (b"", 0)
+    assert decode_sender(put(b"k", b"v") + HEADER) == (b"root", 4)
+    assert decode_sender(put(b"k", b"v")) == (b"", 0)

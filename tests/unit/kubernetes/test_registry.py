@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.kubernetes.registry import OTHER_KEYS, KeyCounter, ObjectKey, read_key
+from orchestrator.kubernetes.registry import OTHER_KEYS, KeyCounter, ObjectKey, parse_key
 
 KEYS = {
     "configmaps/shop/cart": ("configmaps", "shop", "cart"),
@@ -23,12 +23,12 @@ KEYS = {
 @pytest.mark.parametrize("key", KEYS)
 @pytest.mark.parametrize("prefix", ["/registry/", "/kubernetes.io/", "/a/b/"])
 def test_keys_of_objects_are_parsed(prefix: str, key: str) -> None:
-    assert read_key(prefix.encode(), f"{prefix}{key}".encode()) == ObjectKey(*KEYS[key])
+    assert parse_key(prefix.encode(), f"{prefix}{key}".encode()) == ObjectKey(*KEYS[key])
 
 
 def test_key_outside_prefix_is_other() -> None:
-    assert read_key(b"/registry/", b"compact_rev_key") == (OTHER_KEYS, "", "compact_rev_key")
-    assert read_key(b"/registry/", b"\xff\0") == (OTHER_KEYS, "", "\N{REPLACEMENT CHARACTER}\0")
+    assert parse_key(b"/registry/", b"compact_rev_key") == (OTHER_KEYS, "", "compact_rev_key")
+    assert parse_key(b"/registry/", b"\xff\0") == (OTHER_KEYS, "", "\N{REPLACEMENT CHARACTER}\0")
 
 
 def test_full_names() -> None:

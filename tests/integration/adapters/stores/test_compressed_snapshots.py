@@ -97,7 +97,7 @@ def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
-        (make_zip(a=SNAPSHOT, b=SNAPSHOT), "contains several snapshots, among them b"),
+        (make_zip(a=SNAPSHOT, b=SNAPSHOT), "contains several snapshots, such as b"),
         (make_zip(notes=b"of Tuesday"), "contains no etcd snapshot"),
         (gzip.compress(SNAPSHOT)[:-100], "cannot be unpacked"),
         (zstd.compress(SNAPSHOT)[:-200], "cannot be unpacked"),

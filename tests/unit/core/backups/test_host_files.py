@@ -48,7 +48,9 @@ def test_unsafe_paths_are_refused(files: list[HostFile], reason: str) -> None:
 
 
 def test_lines_name_missing_masters() -> None:
-    archived = StoredArchive("/b/x.secrets.tar.age", 2048, {"master-1": 20, "master-3": 22}, {"master-2": "no response"})
+    archived = StoredArchive(
+        "/b/x.secrets.tar.age", 2048, {"master-1": 20, "master-3": 22}, {"master-2": "no response"}
+    )
     assert archive_lines(archived) == (
         ("secrets", "/b/x.secrets.tar.age (2.0 KiB), 42 files of master-1, master-3"),
         ("no secrets of", "master-2: no response"),

@@ -437,21 +437,25 @@ DOCUMENTS = (
     Case("two colons", "a: b: c\n", ("1:5 not YAML: mapping values are not allowed here",)),
     Case("no such anchor", "a: *b\n", ("1:4 not YAML: found undefined alias 'b'",)),
     Case("control character", "a: 1\nb: \x01\n", ("2:4 character U+0001 is not allowed in YAML",)),
-    Case("too deep", "- " * 500_000, ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",)),
+    Case(
+        "too deep",
+        "- " * 500_000,
+        ("1:1 exceeds the limit of 100 levels; check for an alias inside the block that it refers to",),
+    ),
     Case(
         "alias in its anchor",
         "&a {x: *a}\n",
-        ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",),
+        ("1:1 exceeds the limit of 100 levels; check for an alias inside the block that it refers to",),
     ),
     Case(
         "merge of itself",
         "&a {<<: *a}\n",
-        ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",),
+        ("1:1 exceeds the limit of 100 levels; check for an alias inside the block that it refers to",),
     ),
     Case(
         "aliases that expand to ten billion",
         "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 11)),
-        ("1:1 exceeds the limit of 200,000 values, counting each alias as its content",),
+        ("1:1 exceeds the limit of 200,000 values once its aliases are expanded",),
     ),
     Case(
         "no masters",

@@ -47,6 +47,7 @@ def test_leases_and_events_are_kept_only_on_request():
     event = b"/registry/events/shop/a"
     assert [ChangeFilter(resource).may_want(event) for resource in ("", "pods", "ev")] == [False, False, True]
     assert ChangeFilter().may_want(b"/registry/pods/events/a")
+    assert ChangeFilter("masterleases").may_want(b"/registry/masterleases/10.0.0.1")
 
 
 def test_graceful_deletion_is_one_change():

@@ -30,8 +30,8 @@ def _central_european_time():
     time.tzset()
 
 
-def revision_of(server, text, obstacle=""):
-    return locate(server.replay(), parse_point(text, NOW), b"/registry/", obstacle).revision
+def revision_of(server, text, stop_reason=""):
+    return locate(server.replay(), parse_point(text, NOW), b"/registry/", stop_reason).revision
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_revision_of_a_point(text, revision):
 
 
 @pytest.mark.parametrize(
-    ("text", "obstacle", "reason", "nearest"),
+    ("text", "stop_reason", "reason", "nearest"),
     [
         ("3", "", "begins with the snapshot", 4),
         ("17", "", "ends with the WAL", 16),
@@ -123,11 +123,11 @@ def test_revision_of_a_point(text, revision):
         *((text, "a gap", "ends early: a gap", 16) for text in ("end", "17", "15:03:10", "before:ns/shop")),
     ],
 )
-def test_refusal_names_the_nearest_point(text, obstacle, reason, nearest):
+def test_refusal_names_the_nearest_point(text, stop_reason, reason, nearest):
     with pytest.raises(RefusedError, match=f"{reason}.*the nearest point is revision {nearest}$") as raised:
-        revision_of(deleted_shop(), text, obstacle)
+        revision_of(deleted_shop(), text, stop_reason)
     assert raised.value.next_step == suggest_point(nearest)
-    assert revision_of(deleted_shop(), str(nearest), obstacle) == nearest
+    assert revision_of(deleted_shop(), str(nearest), stop_reason) == nearest
 
 
 def test_time_before_an_obstacle_works():

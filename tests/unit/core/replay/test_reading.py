@@ -53,22 +53,22 @@ def test_only_the_needed_segments_of_the_most_advanced_copy_are_fetched_once():
         "equal": wal_files(span(1, 20), member=3),
     }
     index, sequence, fetched = read(copies)
-    assert (index, sequence.obstacle, sequence.end_note) == (20, "", "")
+    assert (index, sequence.stop_reason, sequence.end_note) == (20, "", "")
     assert fetched == [("ahead", 1), ("ahead", 2)]
 
 
 def test_wal_that_ends_with_the_snapshot_is_complete():
     index, sequence, _ = read({"m1": wal_files(span(1, 10))})
-    assert (index, sequence.obstacle) == (10, "")
+    assert (index, sequence.stop_reason) == (10, "")
 
 
 def test_no_copy():
-    assert read({})[1].obstacle == "no WAL was found"
+    assert read({})[1].stop_reason == "no WAL was found"
 
 
 def test_hole_is_an_obstacle():
     index, sequence, _ = read({"m1": wal_files(span(1, 14) + span(21, 30))})
-    assert (index, sequence.obstacle) == (14, "m1: it has a gap: the entries 15 to 20 are missing")
+    assert (index, sequence.stop_reason) == (14, "m1: it has a gap: the entries 15 to 20 are missing")
 
 
 @pytest.mark.parametrize(
@@ -78,54 +78,54 @@ def test_another_member_fills_a_hole(other_end, order):
     index, sequence, _ = read(
         {"m1": wal_files(span(1, 14) + span(21, 30)), "m2": wal_files(span(1, other_end), member=2)}
     )
-    assert (index, sequence.obstacle, used(sequence)) == (30, "", order)
+    assert (index, sequence.stop_reason, used(sequence)) == (30, "", order)
 
 
 def test_two_copies_fill_each_others_holes():
     first = wal_files(span(1, 12) + span(16, 20) + span(25, 30))
     second = wal_files(span(1, 17) + span(20, 26), member=2)
     index, sequence, _ = read({"m1": first, "m2": second})
-    assert (index, sequence.obstacle) == (30, "")
+    assert (index, sequence.stop_reason) == (30, "")
 
 
 def test_hole_that_no_copy_fills_is_an_obstacle():
     index, sequence, _ = read({"m1": wal_files(span(1, 14) + span(21, 30)), "m2": wal_files(span(1, 18), member=2)})
     assert index == 18
-    assert "m1: it has a gap" in sequence.obstacle
+    assert "m1: it has a gap" in sequence.stop_reason
 
 
 def test_missing_segment_is_an_obstacle_unless_another_member_has_its_entries():
     copies = {"m1": without(wal_files(span(1, 12), span(13, 16), span(17, 20)), 1)}
     index, sequence, _ = read(copies)
     assert index == 12
-    assert "does not continue the previous segment" in sequence.obstacle
+    assert "does not continue the previous segment" in sequence.stop_reason
     index, sequence, _ = read(copies | {"m2": wal_files(span(1, 20), member=2)})
-    assert (index, sequence.obstacle) == (20, "")
+    assert (index, sequence.stop_reason) == (20, "")
 
 
 def test_purged_wal_says_where_it_begins():
     _, sequence, fetched = read({"m1": without(wal_files(span(1, 14), span(15, 20)), 0)})
-    assert (sequence.obstacle, fetched) == ("m1: it has a gap: it begins with entry 15, but entry 11 is next", [])
+    assert (sequence.stop_reason, fetched) == ("m1: it has a gap: it begins with entry 15, but entry 11 is next", [])
 
 
 def test_copy_whose_last_segment_has_no_entry_yet_still_counts_as_ahead():
     index, sequence, _ = read({"m1": wal_files(span(1, 20), []), "stale": wal_files(span(1, 15), member=2)})
-    assert (index, sequence.obstacle) == (20, "")
+    assert (index, sequence.stop_reason) == (20, "")
 
 
 def test_other_cluster_is_refused_and_does_not_hide_the_right_one():
     copies = {"other": wal_files(span(1, 40), member=9, cluster=0xC2)}
     index, sequence, _ = read(copies)
     assert index == 10
-    assert "from another cluster" in sequence.obstacle
+    assert "from another cluster" in sequence.stop_reason
     index, sequence, fetched = read(copies | {"m1": wal_files(span(1, 20))})
-    assert (index, sequence.obstacle, fetched) == (20, "", [("m1", 0)])
+    assert (index, sequence.stop_reason, fetched) == (20, "", [("m1", 0)])
 
 
 def test_member_that_joined_after_the_snapshot_is_accepted():
     joins = RaftEntry(11, 2, CONF_CHANGE, wire.encode((2, 0), (3, 9)))
     index, sequence, _ = read({"m9": wal_files(span(1, 10) + committed([joins]) + span(12, 15), member=9)})
-    assert (index, sequence.obstacle) == (15, "")
+    assert (index, sequence.stop_reason) == (15, "")
 
 
 @pytest.mark.parametrize("options", [{"term": 3}, {"value": b"other"}])
@@ -133,16 +133,16 @@ def test_same_ids_after_a_restore_are_refused_and_the_kept_data_is_used(options)
     copies, kept = {"live": wal_files(span(1, 40, **options))}, "member.kr-1/wal"
     index, sequence, _ = read(copies)
     assert index == 10
-    assert "its entries do not lead to the snapshot" in sequence.obstacle
+    assert "its entries do not lead to the snapshot" in sequence.stop_reason
     index, sequence, _ = read(copies | {kept: wal_files(span(1, 20))}, {kept: KEPT})
-    assert (index, sequence.obstacle, used(sequence)) == (20, "", [kept])
+    assert (index, sequence.stop_reason, used(sequence)) == (20, "", [kept])
 
 
 def test_copy_that_disagrees_at_the_splice_is_refused():
     copies = {"m1": wal_files(span(1, 14) + span(21, 30)), "m2": wal_files(span(1, 25, value=b"other"), member=2)}
     index, sequence, _ = read(copies)
     assert index == 14
-    assert "m2: it is from before or after a restore" in sequence.obstacle
+    assert "m2: it is from before or after a restore" in sequence.stop_reason
 
 
 def test_archive_then_live():
@@ -154,21 +154,21 @@ def test_archive_then_live():
 
 def test_archive_alone_says_that_it_is_not_the_end():
     index, sequence, _ = read({"archive": wal_files(span(1, 16))}, {"archive": ARCHIVE})
-    assert (index, sequence.obstacle) == (16, "")
+    assert (index, sequence.stop_reason) == (16, "")
     assert sequence.end_note.startswith("the archive ends here")
 
 
 def test_gap_between_archive_and_live_is_an_obstacle():
     files = wal_files(span(1, 12), span(13, 16), span(17, 20))
     index, sequence, _ = read({"archive": without(files, 1, 2), "live": without(files, 0, 1)}, {"archive": ARCHIVE})
-    assert (index, sequence.obstacle) == (12, "live: it has a gap: it begins with entry 17, but entry 13 is next")
+    assert (index, sequence.stop_reason) == (12, "live: it has a gap: it begins with entry 17, but entry 13 is next")
 
 
 @pytest.mark.parametrize(("others", "end"), [([], 15), ([1], 15), ([2], 16), ([2, 3], 16)])
 def test_unmarked_last_write_counts_only_with_a_quorum(others, end):
     copies = {"m1": wal_files([*span(1, 15), entry_record(*entries(16, 16))])}
     index, sequence, _ = read(copies | {f"copy {member}": wal_files(span(1, 15), member=member) for member in others})
-    assert (index, sequence.obstacle) == (end, "")
+    assert (index, sequence.stop_reason) == (end, "")
     assert sequence.end_note.startswith("1 last write left out") is (end == 15)
 
 

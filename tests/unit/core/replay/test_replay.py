@@ -45,14 +45,14 @@ def test_updates_confirm_the_revisions():
 def test_one_missing_or_extra_write_is_noticed(change):
     server = deleted_shop()
     _, sequence = replay_requests(base_snapshot(server.values), change(server.requests))
-    assert "which the replay has not made" in sequence.obstacle
+    assert "which that key never had" in sequence.stop_reason
 
 
 def test_stale_updates_are_no_contradiction():
     expected = [(OBJECT, 2), (OBJECT, 2), (OBJECT, 3), (None, 4), (OBJECT, 4), (OBJECT, 0), (OBJECT, 3)]
     requests = [kubernetes_write(b"k", value, revision) for value, revision in expected]
     replay, sequence = replay_requests(base_snapshot([(b"k", OBJECT)]), requests)
-    assert (sequence.obstacle, replay.machine.revision) == ("", 6)
+    assert (sequence.stop_reason, replay.machine.revision) == ("", 6)
 
 
 @pytest.mark.parametrize(
@@ -61,9 +61,9 @@ def test_stale_updates_are_no_contradiction():
 )
 def test_points_before_an_uncertain_entry_still_work(requests, reason):
     replay, sequence = replay_requests(base_snapshot(), [put(b"a", b"1"), *requests, put(b"b", b"2")])
-    assert locate(replay, AtRevision(2), b"/registry/", sequence.obstacle).raft_index == 11
+    assert locate(replay, AtRevision(2), b"/registry/", sequence.stop_reason).raft_index == 11
     with pytest.raises(RefusedError, match=f"cannot be replayed exactly: .*{reason}.*nearest point is revision 2"):
-        locate(replay, AtEnd(), b"/registry/", sequence.obstacle)
+        locate(replay, AtEnd(), b"/registry/", sequence.stop_reason)
 
 
 @pytest.mark.parametrize(("user", "login", "is_exact"), [(b"api", 4, True), (b"api", 3, False), (b"app", 4, False)])
@@ -73,7 +73,7 @@ def test_with_authentication_only_current_logins_of_root_are_replayed(user, logi
         authUsers=[(b"api", encode((3, b"other"), (3, b"root"))), (b"app", encode((1, b"root"), (3, b"other")))],
     )
     replay, sequence = replay_requests(base, [put(b"k", b"v") + encode((100, encode((2, user), (3, login))))])
-    assert (replay.machine.revision == 2, "without the role root" not in sequence.obstacle) == (is_exact, is_exact)
+    assert (replay.machine.revision == 2, "without the role root" not in sequence.stop_reason) == (is_exact, is_exact)
 
 
 def test_alarm_in_the_snapshot_applies_and_can_be_cleared():

@@ -21,5 +21,5 @@ def test_kept_wal_is_used_instead_of_that_of_the_restored_cluster(last_request: 
     }
     replay = Replay(wal.base_snapshot([(b"/lease", b"old"), (b"/last", b"write")]), wal.MemoryScratch())
     sequence, _ = wal.read_copies(replay, copies, {"kept": SourceKind.KEPT})
-    assert ([source.directory for source in sequence.used], sequence.obstacle) == (["kept"], "")
+    assert ([source.directory for source in sequence.used], sequence.stop_reason) == (["kept"], "")
     assert replay.machine.get(b"/wanted").version == 1

@@ -82,15 +82,15 @@ def test_skipped_comparison_shows_reason(printed: Printed) -> None:
 
 def test_absence_of_changes_is_stated(printed: Printed) -> None:
     text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": ()})), width=200))
-    assert "nothing was created, changed or deleted since" in text
+    assert "nothing was created, changed or deleted after the snapshot" in text
 
 
 def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
     new, old = Changes(total=1, names=("csi-new",)), Changes(total=1, names=("csi-old",))
     moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
     text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": moved})), width=200))
-    assert "nothing will detach (do it at the storage provider): csi-new" in text
-    assert "count as attached (delete these VolumeAttachments): csi-old" in text
+    assert "detach them at the storage provider: csi-new" in text
+    assert "count as attached; delete these VolumeAttachments: csi-old" in text
 
 
 def test_diverged_history_is_reported(printed: Printed) -> None:
