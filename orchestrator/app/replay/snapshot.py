@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
@@ -20,6 +21,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_pr
 from orchestrator.core.backups.catalog import read_backup_metadata
 from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
 from orchestrator.core.replay.point import AtTime, Point, describe_point
+from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION, ReplayPosition, locate, snapshot_buckets
 from orchestrator.core.text import format_utc
@@ -78,18 +80,15 @@ async def replay_snapshot(
     base, prefix = _open_base(source, reporter, allow_unhashed=request.allow_unhashed)
     real_etcd = _choose_real_etcd(base, wal, request)
     path = spool.part_path("replayed")
-    with open_scratch(spool.path) as scratch, open_scratch(spool.path) as recorded:
-        recorder = RequestRecorder(recorded)
-        replay = _start_replay(source, base, scratch, recorder if real_etcd else None)
-        sequence = await wal.read(replay)
-        stop_reason = "; ".join(filter(None, (sequence.stop_reason, sequence.stop_reason and wal.unread_note)))
-        position = locate(replay, request.point, prefix, stop_reason)
+    async with _replay_wal(source, base, wal, spool, records_requests=bool(real_etcd)) as replayed:
+        replay, sequence = replayed.replay, replayed.sequence
+        position = locate(replay, request.point, prefix, replayed.stop_reason)
         checks = await check_replay(replay, sequence, wal)
         reporter.note(f"writing the snapshot of revision {position.revision}")
         writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
         if real_etcd:
             real, facts = await asyncio.gather(
-                real_etcd.replay(base, recorder.requests(position.raft_index), spool), writing
+                real_etcd.replay(base, replayed.recorder.requests(position.raft_index), spool), writing
             )
             checks.append(_require_same_result(real.description, real.result, facts))
         else:
@@ -132,11 +131,10 @@ async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spo
     wal = await open_wal(directories, cluster.reporter, cluster)
     base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
     path = spool.part_path("replayed")
-    with open_scratch(spool.path) as scratch:
-        replay = _start_replay(source, base, scratch, None)
-        sequence = await wal.read(replay)
+    async with _replay_wal(source, base, wal, spool, records_requests=False) as replayed:
+        replay = replayed.replay
         if replay.index < facts.raft_index:
-            reason = sequence.stop_reason or sequence.end_note or "the WAL ends before it"
+            reason = replayed.stop_reason or replayed.sequence.end_note or "the WAL ends before it"
             raise RefusedError(f"the plan's revision {facts.revision} cannot be replayed again: {reason}")
         position = ReplayPosition(facts.raft_index, facts.revision)
         await asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=facts.is_confirmed)
@@ -149,6 +147,39 @@ def _open_base(source: ReadableSnapshot, reporter: Reporter, *, allow_unhashed: 
     keys = KeyCounter()
     with reading_progress(source.path, reporter) as progress:
         return open_snapshot(source.path, keys, allow_unhashed=allow_unhashed, progress=progress), keys.prefix()
+
+
+@dataclass(frozen=True, slots=True)
+class _Replayed:
+    """A replay that has reached the end of the WAL, or has stopped for ``stop_reason``."""
+
+    replay: Replay
+    sequence: WalSequence
+    recorder: RequestRecorder
+    stop_reason: str
+
+
+@asynccontextmanager
+async def _replay_wal(
+    source: ReadableSnapshot, base: ParsedSnapshot, wal: WalAccess, spool: Spool, *, records_requests: bool
+) -> AsyncIterator[_Replayed]:
+    """Replay the WAL onto the base, in scratch files that are deleted afterwards.
+
+    A cluster that was restored with its old token has the old ids, so its WAL can pass for the base's continuation
+    until an update contradicts the replay. If nothing was confirmed before that, start again with the other copies.
+    """
+    sources, reasons = list(wal.sources), []
+    while True:
+        with open_scratch(spool.path) as scratch, open_scratch(spool.path) as recorded:
+            recorder = RequestRecorder(recorded)
+            replay = _start_replay(source, base, scratch, recorder if records_requests else None)
+            sequence = await wal.read(replay, sources)
+            reasons.append(sequence.stop_reason)
+            sources = [copy for copy in sources if copy not in sequence.used and copy not in sequence.problems]
+            if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):
+                stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note))))
+                yield _Replayed(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
+                return
 
 
 def _start_replay(

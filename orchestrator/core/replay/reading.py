@@ -102,7 +102,8 @@ class WalSequence:
             if is_last:
                 self._finish(source, owner)
         except UnreplayableEntryError as error:
-            self._inexact_reason, self._segments = str(error), []
+            self._inexact_reason = str(error)
+            self.fail(str(error))
         except ForeignWalError as error:
             if isinstance(error, GapError):
                 self._gap_ends[source] = error.last_missing

@@ -76,6 +76,8 @@ class Replay:
         side_effects: The accepted requests other than writes of keys, each with its Raft index.
         updates_checked: The number of Kubernetes updates that expected exactly the revision that the replay computed.
         terms: The (first Raft index, term) of each term.
+        confirmed_revision: The highest revision that such an update has expected, or else that of the snapshot.
+        is_contradicted: Whether an update has expected a revision that its key never had in the replay.
     """
 
     base: ParsedSnapshot
@@ -89,6 +91,8 @@ class Replay:
     side_effects: list[tuple[int, Request]] = field(default_factory=list)
     updates_checked: int = 0
     terms: list[tuple[int, int]] = field(default_factory=list)
+    confirmed_revision: int = field(init=False)
+    is_contradicted: bool = False
     _members: set[str] = field(init=False)
     _newest_in_base: KeyVersion | None = field(init=False)
     _root_users: set[bytes] = field(init=False)
@@ -97,6 +101,7 @@ class Replay:
 
     def __post_init__(self) -> None:
         self.machine = StateMachine(self.base, self.scratch)
+        self.confirmed_revision = self.base.facts.revision
         database, keys, history = self.base.database, self.base.keys, self.machine.history
         self.voters = {member.id for member in self.base.facts.members}
         self._members = self.voters | {
@@ -125,6 +130,11 @@ class Replay:
     def index(self) -> int:
         """The index of the last entry that the state contains."""
         return self.last_entry.raft_index if self.last_entry else self.base_index
+
+    @property
+    def last_exact_revision(self) -> int:
+        """The last revision that can be trusted. After a contradiction, the error may lie before its discovery."""
+        return self.confirmed_revision if self.is_contradicted else self.machine.revision
 
     def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
         """Return whether a WAL's owner is or was a member of this cluster.
@@ -276,9 +286,11 @@ class Replay:
                 state = self.machine.get(key)
                 if expected == state.mod_revision:
                     self.updates_checked += 1
+                    self.confirmed_revision = max(self.confirmed_revision, expected)
                 elif expected > self.machine.revision or (
                     state.version and self._key_never_had_revision(state.position, expected)
                 ):
+                    self.is_contradicted = True
                     raise UnreplayableEntryError(
                         f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that "
                         "key never had in the replay: the snapshot is from another history, or from a member that "

@@ -39,7 +39,7 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
     ``stop_reason`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point
     is outside what was replayed, and UsageError if it is ambiguous.
     """
-    first, last = replay.base.facts.revision, replay.machine.revision
+    first, last = replay.base.facts.revision, replay.last_exact_revision
     if stop_reason and not _is_within_replayed_part(replay, point):
         raise RefusedError(
             f"the replay ends early: {stop_reason}; the nearest point is revision {last}", suggest_point(last)
@@ -69,10 +69,9 @@ def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
     That is never certain for a deletion, because those entries may delete the same object again.
     """
     if isinstance(point, AtRevision):
-        return point.revision <= replay.machine.revision
-    return isinstance(point, AtTime) and point.moment.timestamp() <= (
-        replay.clock.time_at(replay.machine.revision) or 0
-    )
+        return point.revision <= replay.last_exact_revision
+    last_time_s = replay.clock.time_at(replay.last_exact_revision) or 0
+    return isinstance(point, AtTime) and point.moment.timestamp() <= last_time_s
 
 
 def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:

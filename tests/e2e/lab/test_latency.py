@@ -29,5 +29,5 @@ def test_plan_and_apply_gather_facts_once(fresh: Lab, laptop: Laptop, backup: Ba
 
     fact_calls = calls("check") - MASTERS  # `check` also hashes each member
     planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
-    assert planning == fact_calls + MASTERS + 1  # each master's links to the others, and one page of live keys
+    assert planning == fact_calls + MASTERS + 1  # each master's links and WALs, and one page of live keys
     assert calls("apply", saved, code=NotConfirmedError.exit_code) == fact_calls

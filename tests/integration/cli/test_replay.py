@@ -19,7 +19,17 @@ from orchestrator.adapters.stores.age import encrypt_bytes, read_recipients
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.etcd.wal import WalError
 from tests.support.age_keys import make_age_key
-from tests.support.wal import BASE_INDEX, base_buckets, committed, deleted_shop, numbered, snapshot_bytes, wal_files
+from tests.support.wal import (
+    BASE_INDEX,
+    base_buckets,
+    committed,
+    deleted_shop,
+    kubernetes_write,
+    numbered,
+    put,
+    snapshot_bytes,
+    wal_files,
+)
 
 ENTRIES = numbered([b""] * BASE_INDEX + deleted_shop().requests, 1)
 FILES = wal_files(committed(ENTRIES[:14]), committed(ENTRIES[14:]))
@@ -162,3 +172,16 @@ def test_directory_without_segments_prints_a_command_that_works():
     Path("no wal").mkdir()
     (line,) = re.findall(r"^next: (.*)$", run("changes --wal 'no wal'", USAGE).stderr, re.MULTILINE)
     subprocess.run(shlex.split(line), check=True, capture_output=True)
+
+
+def test_wal_of_a_restored_cluster_with_the_same_ids_gives_way_to_the_old_one():
+    foreign = [put(b"/foreign", b"write"), kubernetes_write(b"/registry/leases/a/b", b"k8s\0", 500)]
+    write_files("restored", wal_files(committed(numbered([b""] * BASE_INDEX + foreign + [b""] * 50, 1))))
+    base_revision = open_snapshot(Path("base.db")).facts.revision
+    assert printed_command("next:", run(f"{REPLAY} --wal restored --at end", REFUSED).stderr).endswith(
+        f"--at {base_revision}"
+    )
+    result = run(f"{REPLAY} --wal restored --wal wal --at end --json")
+    assert "restored/" in result.stderr, "the longer WAL is tried first"
+    assert json.loads(result.stdout)["replay"]["revision"] == 16
+    assert b"/foreign" not in Path("out.db").read_bytes()

@@ -114,3 +114,13 @@ def test_damaged_request_with_a_valid_checksum_causes_no_crash(number, offset, j
     offset %= len(request)
     damaged = request[:offset] + junk + request[offset + len(junk) :]
     use_segment(segment_of([*REQUESTS[:number], damaged, *REQUESTS[number + 1 :]]))
+
+
+def test_nearest_point_after_a_contradiction_is_the_last_revision_that_an_update_confirmed():
+    confirmed = [kubernetes_write(b"k", OBJECT, 2), kubernetes_write(b"k", OBJECT, 3)]
+    requests = [*confirmed, put(b"doubtful", b""), kubernetes_write(b"k", OBJECT, 9)]
+    replay, sequence = replay_requests(base_snapshot([(b"k", OBJECT)]), requests)
+    assert replay.machine.revision == 5
+    assert locate(replay, AtRevision(3), b"/registry/", sequence.stop_reason).revision == 3
+    with pytest.raises(RefusedError, match="the nearest point is revision 3"):
+        locate(replay, AtRevision(4), b"/registry/", sequence.stop_reason)
