@@ -77,6 +77,7 @@ class WalSequence:
         self._segments: list[Segment] = []
         self._reader = WalReader()
         self._finished_source: WalSource | None = None  # the last copy that was read to its end
+        self._finished_reader = self._reader
         # `_end` is the term and index of the last entry that was read, whether or not it was committed.
         self._end, self._uncommitted_count, self._inexact_reason = (0, 0), 0, ""
 
@@ -86,9 +87,11 @@ class WalSequence:
             self._reopen_after_gaps()
             candidates = sorted(self._sources, key=lambda source: not self._may_be_same_cluster(source))
             self._source = next((source for source in candidates if self._can_continue(source)), None)
-            self._segments = list(self._source.segments_from(self._consumer.index)) if self._source else []
-            self._reader = WalReader()
-            self._consumer.start_wal()
+            if self._source:
+                self._segments, self._reader = list(self._source.segments_from(self._consumer.index)), WalReader()
+                self._consumer.start_wal()
+            else:
+                self._continue_archived_wal()
         return (self._source, self._segments[0]) if self._source and self._segments else None
 
     def feed(self, content: memoryview) -> None:
@@ -140,6 +143,21 @@ class WalSequence:
             entries = pluralize(self._uncommitted_count, "last write")
             return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
         return self.stop_reason
+
+    def _continue_archived_wal(self) -> None:
+        """Choose the copy that begins with the segment after the archive's last one, if the same host has one.
+
+        Only that segment commits the archive's last entries, so the archive's reader must read it. The checksums show
+        whether it really continues the archive.
+        """
+        archive = self._finished_source
+        if not archive or archive.kind is not SourceKind.ARCHIVE:
+            return
+        for source in self._sources:
+            is_next = source.host == archive.host and source.segments[0].sequence == archive.segments[-1].sequence + 1
+            if is_next and source not in self._last_read and self._may_be_same_cluster(source):
+                self._source, self._segments, self._reader = source, list(source.segments), self._finished_reader
+                return
 
     def _reopen_after_gaps(self) -> None:
         """Make a copy readable again once another has filled its gap. The segment with the gap may be read again."""
@@ -208,6 +226,7 @@ class WalSequence:
         left_out = [entry for entry in self._reader.pending if entry.raft_index > self._consumer.index]
         if left_out:
             self._end = left_out[-1].term, left_out[-1].raft_index
+        self._finished_reader = self._reader
         self._finished_source, self._uncommitted_count = source, sum(bool(entry.data) for entry in left_out)
 
     def _describe_problem(self, source: WalSource) -> str:

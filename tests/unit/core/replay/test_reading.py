@@ -152,6 +152,14 @@ def test_archive_then_live():
     assert (index, sequence.end_note, fetched) == (20, "", [("archive", 0), ("archive", 1), ("live", 2)])
 
 
+@pytest.mark.parametrize(("member", "end"), [(1, 20), (2, 15)], ids=["same member", "other member"])
+def test_only_the_same_members_next_segment_commits_the_archives_last_entry(member, end):
+    records = [*span(1, 15), entry_record(*entries(16, 16))], span(17, 20)
+    copies = {"archive": without(wal_files(*records), 1), "live": without(wal_files(*records, member=member), 0)}
+    index, sequence, _ = read(copies, {"archive": ARCHIVE})
+    assert (index, bool(sequence.stop_reason), bool(sequence.end_note)) == (end, end < 20, end < 20)
+
+
 def test_archive_alone_says_that_it_is_not_the_end():
     index, sequence, _ = read({"archive": wal_files(span(1, 16))}, {"archive": ARCHIVE})
     assert (index, sequence.stop_reason) == (16, "")
