@@ -111,7 +111,8 @@ class AlarmChange(NamedTuple):
 
 
 Operation = Put | DeleteRange | Read | Txn
-Request = Put | DeleteRange | Txn | Compaction | LeaseGrant | LeaseRevoke | AlarmChange
+Maintenance = Compaction | LeaseGrant | LeaseRevoke | AlarmChange
+Request = Txn | Put | DeleteRange | Maintenance
 _TARGETS, _OPERATORS = dict(enumerate(CompareTarget)), dict(enumerate(CompareOperator))
 
 

@@ -24,6 +24,7 @@ from orchestrator.etcd.requests import (
     DeleteRange,
     LeaseGrant,
     LeaseRevoke,
+    Maintenance,
     Operation,
     Put,
     Read,
@@ -99,18 +100,14 @@ class StateMachine:
 
         Raises ``UnsupportedError``.
         """
-        if any(alarm != NOSPACE for _, alarm in self.alarms):
+        if self.alarms and any(alarm != NOSPACE for _, alarm in self.alarms):
             raise UnsupportedError("a request during a CORRUPT alarm")
         self._changes, self._raft_index = [], raft_index
-        is_accepted = (
-            self._transact(request)
-            if isinstance(request, Txn | Put | DeleteRange)
-            else self._apply_maintenance(request)
-        )
+        is_accepted = self._apply_maintenance(request) if isinstance(request, Maintenance) else self._transact(request)
         self.revision += bool(self._changes)
         return self._changes if is_accepted else None
 
-    def _apply_maintenance(self, request: Compaction | LeaseGrant | LeaseRevoke | AlarmChange) -> bool:
+    def _apply_maintenance(self, request: Maintenance) -> bool:
         match request:
             case Compaction(revision) if self.compacted < revision <= self.revision:
                 self.compacted = revision

@@ -33,6 +33,8 @@ _LENGTH = struct.Struct("<Q")
 _NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 _RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
 """Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
+_USUAL_ENTRY = re.compile(rb"\x08\x00\x10([\0-\x7f])\x18%b\x22%b" % (_NUMBER, _NUMBER))
+"""Matches most raftpb.Entry messages up to their data, which is faster than decoding them: term, index and length."""
 _EMPTY = memoryview(b"")
 
 
@@ -198,13 +200,23 @@ def _records(segment: memoryview, offset: int) -> Iterator[tuple[int, int, memor
         record = _RECORD.match(segment, start, start + length)
         if not record:
             return
-        crc, data = wire.varint(segment, record.start(2))[0] if record[2] else 0, segment[record.end() : start + length]
-        if crc >> 32 or len(data) != (wire.varint(segment, record.start(3))[0] if record[3] else 0):
+        crc, data = _short_number(record[2] or b""), segment[record.end() : start + length]
+        if crc >> 32 or len(data) != _short_number(record[3] or b""):
             return
         yield record[1][0], crc, data, offset
 
 
+def _short_number(varint: bytes) -> int:
+    """Decode a varint that ``_NUMBER`` has matched."""
+    number = 0
+    for byte in reversed(varint):
+        number = number << 7 | byte & 0x7F
+    return number
+
+
 def _decode_entry(record: memoryview) -> RaftEntry:
+    if (usual := _USUAL_ENTRY.match(record)) and _short_number(usual[3]) == len(record) - usual.end():
+        return RaftEntry(_short_number(usual[2]), usual[1][0], NORMAL, record[usual.end() :].tobytes())
     entry = {number: value for number, value in wire.fields(record) if number <= 4}
     kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
     if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):

@@ -16,12 +16,12 @@ from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.history import NO_POSITION, KeyVersion, ScratchFile, decode_version, split_entry
 from orchestrator.etcd.ids import hex_id
 from orchestrator.etcd.requests import (
-    AlarmChange,
-    Compaction,
+    CompareOperator,
     CompareTarget,
     DeleteRange,
     LeaseGrant,
     LeaseRevoke,
+    Maintenance,
     Operation,
     Put,
     Request,
@@ -36,6 +36,7 @@ from orchestrator.etcd.wal_reader import CONF_CHANGE, NORMAL, RaftEntry, WalOwne
 from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOBUF_PREFIX
 
 _KUBERNETES_VALUES = (PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b'{"apiVersion"', b'{"kind"')
+_EXPECTS_REVISION = (b"", CompareTarget.MOD, CompareOperator.EQUAL)
 _ADD_VOTER, _REMOVE_MEMBER, _ADD_LEARNER = 0, 1, 3  # raftpb.ConfChangeType
 _MAX_FAILED_PUTS = 20
 """At most this many consecutive conditional puts are assumed to fail. See ``Replay._check_overlap``."""
@@ -217,10 +218,7 @@ class Replay:
 
         Such an update cannot be among the entries that led to the snapshot.
         """
-        match request:
-            case Txn([(_, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)]):
-                return expected > self.base.facts.revision and value.startswith(_KUBERNETES_VALUES)
-        return False
+        return isinstance(request, Txn) and _expected_revision(request)[1] > self.base.facts.revision
 
     def _check_overlap(self, entry: RaftEntry) -> None:
         """Check that a WAL is from the same history as the state. Raises ``ForeignWalError``.
@@ -268,7 +266,7 @@ class Replay:
         changes = self.machine.apply(request, entry.raft_index)
         if self.on_request:
             self.on_request(entry)
-        if changes is not None and isinstance(request, Compaction | LeaseGrant | LeaseRevoke | AlarmChange):
+        if changes is not None and isinstance(request, Maintenance):
             self.side_effects.append((entry.raft_index, request))
         for change in changes or ():
             self.clock.add(change.key, change.value, change.mod_revision)
@@ -279,23 +277,21 @@ class Replay:
         The API server read the expected revision from the real cluster. If the replay has one write too few or too
         many, nearly all later updates fail this check.
         """
-        match txn.conditions, txn.success:
-            case [(key, b"", CompareTarget.MOD, 0, int(expected))], [Put(value=value)] if expected and value.startswith(
-                _KUBERNETES_VALUES
-            ):
-                state = self.machine.get(key)
-                if expected == state.mod_revision:
-                    self.updates_checked += 1
-                    self.confirmed_revision = max(self.confirmed_revision, expected)
-                elif expected > self.machine.revision or (
-                    state.version and self._key_never_had_revision(state.position, expected)
-                ):
-                    self.is_contradicted = True
-                    raise UnreplayableEntryError(
-                        f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that "
-                        "key never had in the replay: the snapshot is from another history, or from a member that "
-                        "had diverged"
-                    )
+        key, expected = _expected_revision(txn)
+        if not expected:
+            return
+        state = self.machine.get(key)
+        if expected == state.mod_revision:
+            self.updates_checked += 1
+            self.confirmed_revision = max(self.confirmed_revision, expected)
+        elif expected > self.machine.revision or (
+            state.version and self._key_never_had_revision(state.position, expected)
+        ):
+            self.is_contradicted = True
+            raise UnreplayableEntryError(
+                f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that key "
+                "never had in the replay: the snapshot is from another history, or from a member that had diverged"
+            )
 
     def _key_never_had_revision(self, position: int, revision: int) -> bool:
         """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""
@@ -312,6 +308,16 @@ class Replay:
         for entry in self.machine.history.entries_between(0, self.machine.revision):
             if is_wanted(keyspace.user_key(split_entry(entry)[1])):
                 yield decode_version(entry)
+
+
+def _expected_revision(txn: Txn) -> tuple[bytes, int]:
+    """Return the key that a Kubernetes update writes, and the revision that it expects; 0 for any other request."""
+    if len(txn.conditions) == len(txn.success) == 1:
+        (key, range_end, target, operator, expected), put = txn.conditions[0], txn.success[0]
+        is_update = (range_end, target, operator) == _EXPECTS_REVISION
+        if is_update and isinstance(put, Put) and put.value.startswith(_KUBERNETES_VALUES):
+            return key, int(expected)
+    return b"", 0
 
 
 def _changed_member(entry: RaftEntry) -> tuple[int, str]:
