@@ -21,7 +21,7 @@ from orchestrator.core.backups.wal_archive import WalStatus, parse_archive, read
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, tree
-from tests.integration.templates.scheduled import beside, run
+from tests.integration.templates.scheduled import read_metadata, run
 from tests.support import builders
 from tests.support.age_keys import make_age_key
 
@@ -277,7 +277,7 @@ def test_backup_records_the_segment_that_was_open_and_is_listed(master: Master, 
     master.write(0, 1)
     host.program("kublr", f'echo cut >{master.wal / name(2)}; cp {snapshot} "$4"')
     assert run(host, host.state / "backup-prod-1.sh") == 0
-    metadata = beside(host)
+    metadata = read_metadata(host)
     assert (metadata.wal_series, metadata.wal_segment) == (master.series()[0].name, name(1))
     assert [window.is_live for window in master.status().windows] == [True]
     assert master.archive() == 0

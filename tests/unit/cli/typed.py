@@ -43,6 +43,7 @@ def needed(path: list[str], file: str) -> list[str]:
         "snapshot get": [file, "pods"],
         "rehearse": [file],
         "snapshot diff": [file, file],
+        "snapshot replay": [file, "-i", file, "--at", "end", "--to", f"{file}.db"],
         "fleet": ["verify", file],
         "schema": [],
     }
