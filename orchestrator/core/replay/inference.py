@@ -56,6 +56,7 @@ class LoggedWrite:
         is_exact: False if the revision may be off by a few, because this write or a nearby one may have failed.
         value: The new value; None for a deletion.
         is_creation: Whether the key did not exist before.
+        is_doubtful: Whether this is a creation that probably failed, because a later request expects an older object.
     """
 
     key: bytes
@@ -64,6 +65,7 @@ class LoggedWrite:
     value: bytes | None
     is_creation: bool
     time_s: float | None
+    is_doubtful: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,7 @@ class WriteInference:
     _wanted_writes: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)
     _clock: RevisionClock = field(default_factory=RevisionClock)  # holds step numbers in place of revisions
     _gaps: list[int] = field(default_factory=list)  # the first step after each gap
+    _doubtful_steps: set[int] = field(default_factory=set)
     _highest_expected: int = 0
     _scratch_bytes: int = 0
 
@@ -213,8 +216,10 @@ class WriteInference:
             return _Outcome.SUCCEEDED
         if expected <= last.expected or (is_certain and not last.expected):
             return _Outcome.FAILED
-        if last.expected:  # after a creation, this may instead be a stale request for an earlier object of that name
+        if last.expected:
             self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write
+        else:  # the creation met an older object, unless this is a stale request for an earlier object of that name
+            self._doubtful_steps.add(last.step)
         return _Outcome.ASSUMED
 
     def _single_key_writes(self, write: Put | DeleteRange) -> list[Put | DeleteRange]:
@@ -269,7 +274,8 @@ class WriteInference:
                 if self._outcomes[step] != _Outcome.FAILED:
                     value = None if end < 0 else values[start:end].tobytes()
                     time_s = self._clock.time_at(step) or self._clock.first_time_s
-                    yield LoggedWrite(key, self._revisions[step], bool(is_exact[step]), value, is_creation, time_s)
+                    revision, is_doubtful = self._revisions[step], step in self._doubtful_steps
+                    yield LoggedWrite(key, revision, bool(is_exact[step]), value, is_creation, time_s, is_doubtful)
 
         first, last = next(filter(None, self._revisions), 0), max(self._revisions, default=0)
         return InferredLog(writes, first, last, self._clock.by_revision(self._revisions))

@@ -121,6 +121,8 @@ def _logged_values(log: InferredLog, revision: int) -> dict[bytes, bytes]:
     """Return the values that the keys in the WAL had at a revision. Keys that did not exist then are left out."""
     values: dict[bytes, bytes | None] = {}
     for write in log.writes():
+        if write.is_doubtful:
+            continue
         if write.revision <= revision:
             values[write.key] = write.value
         elif write.key not in values:

@@ -9,7 +9,16 @@ from orchestrator.core.replay.reconstruction import LOST_VALUE, find_revision, s
 from orchestrator.core.replay.state import ReplayPosition, snapshot_buckets
 from orchestrator.errors import RefusedError, suggest_point
 from orchestrator.etcd.history import decode_version
-from tests.support.wal import compact, deleted_shop, infer, numbered, open_buckets, sample_object
+from tests.support.wal import (
+    ApiServer,
+    compact,
+    deleted_shop,
+    infer,
+    kubernetes_write,
+    numbered,
+    open_buckets,
+    sample_object,
+)
 
 SHOP = BeforeDeletion("namespace", "shop")
 AT_1401 = AtTime(datetime(2030, 1, 31, 14, 1, 30, tzinfo=UTC))
@@ -71,3 +80,21 @@ def test_revision_outside_the_history_and_the_wal_is_refused(revision, requests,
     with pytest.raises(RefusedError, match="outside the recoverable window") as raised:
         objects(present(16), log, AtRevision(revision))
     assert raised.value.next_step == suggest_point(nearest)
+
+
+def test_value_of_a_creation_that_met_an_older_object_is_not_recovered():
+    key = b"/registry/secrets/shop/old"
+    server = ApiServer([(key, b"stored")])
+    for seconds in (0, 2):
+        server.renew(seconds)
+    server.requests.append(kubernetes_write(key, b"never stored", 0))
+    server.save("events/shop/new")  # so counting the revisions cannot tell which creation failed
+    for seconds in (4, 6, 8):
+        server.renew(seconds)
+    server.delete("secrets/shop/old")
+    for seconds in (10, 12):
+        server.renew(seconds)
+    server.requests.append(compact(server.revision))
+    replay = server.replay()
+    snapshot = open_buckets(snapshot_buckets(replay, ReplayPosition(replay.index, server.revision)))
+    assert objects(snapshot, server.infer(), BeforeDeletion("secret", "old", "shop"))["secrets/shop/old"] == LOST_VALUE
