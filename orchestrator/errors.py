@@ -37,6 +37,7 @@ class NextStep:
     words: tuple[str, ...]
     kind: Literal["program", "ours", "again"]
     replaced_option: str = ""  # a retry drops this option and its value from the typed arguments
+    replaced_value: tuple[str, str] = ("", "")  # a retry has the second value wherever the first was typed
 
     def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
         """Return the command as a shell line. Return an empty string if it needs an inventory but has none.
@@ -44,7 +45,8 @@ class NextStep:
         ``typed`` holds the arguments of the command that failed.
         """
         if self.kind == "again":
-            return shlex.join(("orchestrator", *_without_option(typed, self.replaced_option), *self.words))
+            kept = _with_value(_without_option(typed, self.replaced_option), *self.replaced_value)
+            return shlex.join(("orchestrator", *kept, *self.words))
         program, *words = self.words  # an external command's name is not quoted: it may be a shell variable
         if self.kind == "program":
             return f"{program} {shlex.join(words)}"
@@ -56,6 +58,10 @@ def _without_option(words: Sequence[str], option: str) -> Sequence[str]:
         return words
     pairs = zip(("", *words), words, strict=False)
     return [word for previous, word in pairs if option not in (previous, word.partition("=")[0])]
+
+
+def _with_value(words: Sequence[str], old: str, new: str) -> list[str]:
+    return [word.removesuffix(old) + new if old and old in (word, word.partition("=")[2]) else word for word in words]
 
 
 def suggest_external(name: str, *words: str) -> NextStep:

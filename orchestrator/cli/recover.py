@@ -121,7 +121,7 @@ def recover(
     selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
     common_options = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
     common_options += ["-i", str(inventory)] if inventory.exists() else []
-    common_options += ["--snapshot", snapshot] if snapshot else []
+    common_options += ["--snapshot", snapshot] if snapshot and not at else []
     common_options += [word for name in selection.overrides for word in ("--override", name)]
     common_options += ["--identity", str(identity)] if identity else []
     common_options += ["--encryption-config", encryption_config] if encryption_config else []
@@ -233,7 +233,9 @@ async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
     address, name = session.snapshot.address, session.cluster_name
     print_replay(session.snapshot, session.reporter)
     if session.snapshot.point_options:  # a follow-up command recovers from the same moment
-        arguments = replace(arguments, common_options=(*arguments.common_options, *session.snapshot.point_options))
+        base = ("--snapshot", address) if session.snapshot.replay else ()  # `latest` could mean another backup
+        point = (*base, *session.snapshot.point_options)
+        arguments = replace(arguments, common_options=(*arguments.common_options, *point))
 
     def plan_lines(recovery: RecoveryPlan) -> tuple[tuple[str, str], ...]:
         return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, arguments))

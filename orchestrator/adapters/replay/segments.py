@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.stores.age import decrypt_bytes
@@ -51,7 +52,8 @@ def _read_source(directory: Path) -> WalSource | None:
     content = read_segment_file(last).rstrip(b"\0")
     tail = content[max(0, len(content) - TAIL_BYTES) // 8 * 8 :] + bytes(8)  # the last frame may end with zeros
     owner, end = read_owner(content[:256]), read_last_position(tail)
-    return WalSource("", str(directory), SourceKind.LIVE, segments, owner, end, int(last.stat().st_mtime))
+    source = WalSource("", str(directory), SourceKind.LIVE, segments, owner, end, int(last.stat().st_mtime))
+    return replace(source, kind=SourceKind.KEPT) if source.kept_by else source
 
 
 def read_segment_file(path: Path) -> bytes:

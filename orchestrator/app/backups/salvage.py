@@ -69,8 +69,8 @@ async def salvage(
     """Write a snapshot of the best surviving data to ``path``, which must end in `.db`.
 
     ``only_host`` restricts the choice to one master, and ``etcd`` is a binary to upload and use there. If etcd can
-    open no member's data, the WAL is replayed onto ``backup``, by default the newest scheduled one. If that fails
-    too, the newest intact database is used without its WAL.
+    open no member's data, the WAL is replayed onto ``backup``, by default the newest scheduled one. If that default
+    fails too, or does not reach a member's own WAL, the newest intact database is used without its WAL.
 
     Raises RefusedError if the cluster has a quorum or the masters hold data of different clusters. Raises
     OrchestratorError if no master has data that etcd can open.
@@ -93,14 +93,15 @@ async def salvage(
             return SalvageResult(path, metadata, candidates, failed, unreachable)
         finally:
             directory.spool.discard(path.stem)
-    try:
-        metadata, replay = await _roll_backup_forward(cluster, facts_by_host, backup or "latest", path, etcd)
-    except OrchestratorError as error:
-        if backup:
-            raise
-        cluster.reporter.note(f"no backup can be rolled forward: {error.message}")
-    else:
-        return SalvageResult(path, metadata, candidates, failed, unreachable, replay)
+    if backup or not only_host:  # with --from, the masters may hold different clusters, and so may the backups
+        try:
+            metadata, replay = await _roll_backup_forward(cluster, facts_by_host, backup, path, etcd)
+        except OrchestratorError as error:
+            if backup:
+                raise
+            cluster.reporter.note(f"no backup is rolled forward: {error.message}")
+        else:
+            return SalvageResult(path, metadata, candidates, failed, unreachable, replay)
     usable = {
         host: facts_by_host[host]
         for host in failed
@@ -117,17 +118,24 @@ async def salvage(
         for host in usable:
             directory.spool.discard(f"{path.stem}-{host}")
     reasons = "; ".join(f"{host}: {reason}" for host, reason in (failed | unreachable).items()) or "no master responds"
-    advice = "; with --snapshot BACKUP, the WAL is replayed onto that backup" if candidates else ""
+    advice = "; with --snapshot BACKUP, the WAL or its archive is replayed onto that backup"
     raise OrchestratorError(f"nothing salvaged: {reasons}{advice}", suggest_command("check"))
 
 
 async def _roll_backup_forward(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], backup: str, path: Path, etcd: Path | None
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], backup: str | None, path: Path, etcd: Path | None
 ) -> tuple[BackupMetadata, ReplayFacts]:
-    """Replay the masters' WALs onto a backup, and store the result at ``path``. Raises OrchestratorError."""
+    """Replay the masters' WALs onto a backup, and store the result at ``path``. Raises OrchestratorError.
+
+    Without ``backup``, use the newest scheduled one, but only if the replay reaches a member's own WAL. An archive or a
+    run's kept data may end hours before an intact database.
+    """
     request, directory = ReplayRequest(AtEnd(), (), Confirmation.REQUIRED, etcd), BackupDirectory(path.parent)
-    async with connect_with_replay(backup, request, nullcontext(cluster)) as (_, replayed):
+    async with connect_with_replay(backup or "latest", request, nullcontext(cluster)) as (_, replayed):
         assert replayed.replay is not None
+        if not (backup or replayed.replay.ends_in_live_wal):
+            reached = replayed.replay.time_utc or f"revision {replayed.replay.revision}"
+            raise RefusedError(f"`--snapshot latest` would reach only {reached}, not the WAL of a member")
         save_snapshot(replayed, directory.spool.part_path(path.stem))
     try:
         facts = facts_by_host[replayed.replay.sources[-1].partition(":")[0]]

@@ -13,6 +13,7 @@ from contextlib import (
     contextmanager,
     suppress,
 )
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,6 +28,7 @@ from orchestrator.core.backups.locations import (
     SftpLocation,
     parse_snapshot,
 )
+from orchestrator.errors import RefusedError
 from orchestrator.ports import Reporter
 
 if TYPE_CHECKING:
@@ -40,9 +42,21 @@ async def connect_with_replay(
     """Connect to the cluster, and yield it with the replayed snapshot."""
     async with connect_with_snapshot(base, cluster_context, request.latest_base_s) as (cluster, source):
         with private_spool() as spool:
-            replayed = await replay_snapshot(source, request, spool, cluster.reporter, cluster)
+            replayed = await _replay_chosen_base(base, source, request, spool, cluster)
             with errors_with_original_name(replayed):
                 yield cluster, replayed
+
+
+async def _replay_chosen_base(
+    base: str, source: ReadableSnapshot, request: ReplayRequest, spool: Spool, cluster: Cluster
+) -> ReadableSnapshot:
+    """Replay, and make a suggested retry name the same base: with another point, `latest` may mean another backup."""
+    try:
+        return await replay_snapshot(source, request, spool, cluster.reporter, cluster)
+    except RefusedError as error:
+        if error.next_step:
+            error.next_step = replace(error.next_step, replaced_value=(base, source.address))
+        raise
 
 
 def standalone_replay(
@@ -62,7 +76,7 @@ def standalone_replay(
         )
         if always_connect or not needs_no_host:
             async with connect_with_snapshot(base, cluster_context, request.latest_base_s) as (cluster, source):
-                return await replay_snapshot(source, request, spool, cluster.reporter, cluster)
+                return await _replay_chosen_base(base, source, request, spool, cluster)
         assert isinstance(location, LocalLocation | SftpLocation | ObjectStoreLocation)
         file = resolve_database_file(location) if isinstance(location, LocalLocation) else location
         with new_reporter() as reporter:

@@ -58,9 +58,14 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
         keys.add(key)
         return is_wanted(key)
 
-    for sources, allows_gaps in ((peers, False), ([newest], True)):
+    # A member that joined late names its first segment for entry 0, but lacks the early entries. So try each start.
+    starts = sorted({source.segments[0].first_index for source in peers})
+    attempts = [*((peers, start, False) for start in starts), ([newest], newest.segments[0].first_index, True)]
+    has_begun = False
+    for sources, first_index, allows_gaps in attempts:
+        if has_begun and not allows_gaps:
+            continue
         with open_scratch(spool.path) as scratch:
-            first_index = min(source.segments[0].first_index for source in sources)
             inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
             sequence = await wal.read(inference, sources)
             if sequence.used and (allows_gaps or not sequence.stop_reason):
@@ -69,7 +74,7 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
                 used = tuple(dict.fromkeys(map(str, sequence.used)))
                 yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)
                 return
-            gap = sequence.stop_reason
+            gap, has_begun = sequence.stop_reason, bool(sequence.used)
     raise RefusedError(f"no WAL can be read: {gap}")
 
 

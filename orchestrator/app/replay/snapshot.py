@@ -23,6 +23,7 @@ from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
 from orchestrator.core.replay.point import AtTime, Point, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
+from orchestrator.core.replay.sources import SourceKind
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION, ReplayPosition, locate, snapshot_buckets
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError
@@ -109,6 +110,7 @@ async def replay_snapshot(
         end_revision=replay.machine.revision,
         end_time_utc=_utc(replay.clock.time_at(replay.machine.revision)),
         end_note="; ".join(filter(None, (sequence.end_note, wal.unread_note))),
+        ends_in_live_wal=bool(sequence.used) and sequence.used[-1].kind is SourceKind.LIVE,
         checks=tuple(checks),
         is_confirmed=bool(real_etcd),
     )
@@ -177,7 +179,8 @@ async def _replay_wal(
             reasons.append(sequence.stop_reason)
             sources = [copy for copy in sources if copy not in sequence.used and copy not in sequence.problems]
             if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):
-                stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note))))
+                hint = "" if sequence.used else "`--wal DIR` can read a copy of the WAL or of the backup directory"
+                stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note, hint))))
                 yield _Replayed(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
                 return
 

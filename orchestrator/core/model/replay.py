@@ -27,6 +27,7 @@ class ReplayFacts(Frozen):
         raft_index: The last Raft entry that was applied.
         end_revision: The revision that the WAL reaches; everything after ``revision`` up to it is left out.
         end_note: Why writes after ``end_revision`` may exist; empty if none do.
+        ends_in_live_wal: Whether the replay ended in a member's own WAL, not in an archive or a run's kept data.
         is_confirmed: Whether a real etcd has replayed the same entries, with the same result.
     """
 
@@ -42,6 +43,7 @@ class ReplayFacts(Frozen):
     end_revision: int
     end_time_utc: str | None
     end_note: str = ""
+    ends_in_live_wal: bool = False
     checks: tuple[ReplayCheck, ...] = ()
     is_confirmed: bool = False
 

@@ -139,10 +139,13 @@ class WalSequence:
         """Why there may be writes after the end of the sequence; empty if there are none."""
         if self._finished_source and self._finished_source.kind is SourceKind.ARCHIVE:
             return "the archive ends here, and no member's own WAL continues it"
+        notes = [self.stop_reason]
         if self._uncommitted_count:
             entries = pluralize(self._uncommitted_count, "last write")
-            return f"{entries} left out: only the WALs of a quorum of members can show that they were committed"
-        return self.stop_reason
+            notes = [f"{entries} left out: only the WALs of a quorum of members can show that they were committed"]
+        if self.used and self.used[-1].kind is SourceKind.KEPT:
+            notes.append(f"everything written after run {self.used[-1].kept_by}, which set this WAL aside")
+        return "; ".join(filter(None, notes))
 
     def _continue_archived_wal(self) -> None:
         """Choose the copy that begins with the segment after the archive's last one, if the same host has one.
@@ -188,12 +191,11 @@ class WalSequence:
             if self._finished_source.kind is SourceKind.ARCHIVE
             else source.is_peer_of(self._finished_source)
         )
+        if source.kind is SourceKind.ARCHIVE:  # the archiver starts a new series after it has missed a segment
+            is_same_history = bool(source.history) and source.history == self._finished_source.history
+            return is_same_history and source.segments[0].first_index > self._end[1] + 1
         if source.end is None:  # the last segment is new or damaged, but its name shows where the previous one ends
-            return (
-                is_related
-                and source.kind is not SourceKind.ARCHIVE
-                and source.segments[-1].first_index > self._end[1] + 1
-            )
+            return is_related and source.segments[-1].first_index > self._end[1] + 1
         return is_related and source.end > self._end
 
     def _require_owner(self, content: memoryview) -> WalOwner:

@@ -28,6 +28,7 @@ TAIL_BYTES = 2 << 20
 """How many bytes at the end of a segment are searched for its last entry. etcd accepts requests of up to 1.5 MiB."""
 _MAX_DIRECTORIES, _MAX_SEGMENTS = 100, 100_000
 _SEGMENT_FILE = re.compile(r"(.*\.wal)(?:\.gz)?(?:\.age)?")
+_ARCHIVE_SERIES = re.compile(r"([0-9]{6}-[0-9]{8}t[0-9]{6}z)-[0-9a-f]{16}$")
 _KEPT_BY_RUN = re.compile(r"\.kr-([0-9a-z-]+)(?:/|$)")
 
 
@@ -73,6 +74,12 @@ class WalSource:
     def kept_by(self) -> str:
         """The run that has set this WAL aside, or an empty string."""
         match = _KEPT_BY_RUN.search(self.directory)
+        return match[1] if match else ""
+
+    @property
+    def history(self) -> str:
+        """For an archive, the name that its series share until the next restore; otherwise an empty string."""
+        match = _ARCHIVE_SERIES.search(self.directory)
         return match[1] if match else ""
 
     def segments_from(self, index: int) -> tuple[Segment, ...]:

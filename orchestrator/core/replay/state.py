@@ -41,8 +41,10 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
     """
     first, last = replay.base.facts.revision, replay.last_exact_revision
     if stop_reason and not _is_within_replayed_part(replay, point):
+        start = _find_deletion(replay, point, prefix) if isinstance(point, BeforeDeletion) else None
+        nearest = start - 1 if start and first < start <= last else last
         raise RefusedError(
-            f"the replay ends early: {stop_reason}; the nearest point is revision {last}", suggest_point(last)
+            f"the replay ends early: {stop_reason}; the nearest point is revision {nearest}", suggest_point(nearest)
         )
     match point:
         case AtEnd():
@@ -53,7 +55,7 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
             revision = replay.clock.revision_at(moment.timestamp(), first, last)
         case BeforeDeletion():
             revision = _deletion_start(replay, point, prefix) - 1
-    name = f"revision {revision}" if isinstance(point, AtRevision) else "the beginning of the deletion"
+    name = f"revision {revision}"
     if revision < first:
         raise outside_window_error(name, "begins with the snapshot; an older backup reaches further back", first)
     if revision > last:
@@ -74,14 +76,23 @@ def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
     return isinstance(point, AtTime) and point.moment.timestamp() <= last_time_s
 
 
-def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
+def _find_deletion(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int | None:
     deletions, suffix, namespaces = Deletions(), f"/{point.name}".encode(), prefix + b"namespaces/"
     for version in replay.versions(lambda key: key.endswith(suffix) or key.startswith(namespaces)):
         deletions.add(parse_key(prefix, version.key), version.value if version.version else None, version.mod_revision)
-    if (revision := deletions.find(point)) is None:
+    return deletions.find(point)
+
+
+def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
+    revision, first = _find_deletion(replay, point, prefix), replay.base.facts.revision
+    if revision is None:
         raise RefusedError(
-            f"no deletion matches {point} from revision {replay.base.facts.revision} to {replay.machine.revision}; "
+            f"no deletion matches {point} from revision {first} to {replay.machine.revision}; "
             "`changes --deleted` lists the deletions, and an older backup reaches further back"
+        )
+    if revision <= first:  # no revision is suggested, because every one that is in reach is too late
+        raise RefusedError(
+            f"the deletion began at revision {revision}, before the snapshot was taken: name an older backup"
         )
     return revision
 

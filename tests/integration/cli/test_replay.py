@@ -185,3 +185,15 @@ def test_wal_of_a_restored_cluster_with_the_same_ids_gives_way_to_the_old_one():
     assert "restored/" in result.stderr, "the longer WAL is tried first"
     assert json.loads(result.stdout)["replay"]["revision"] == 16
     assert b"/foreign" not in Path("out.db").read_bytes()
+
+
+def test_changes_prefers_the_live_wal_to_a_kept_one_in_the_same_directory():
+    write_files("wal/.kr-run-1", wal_files(committed(ENTRIES[:14])))
+    assert document("changes --wal wal")["sources"] == ["wal"]
+
+
+def test_member_that_joined_late_does_not_shorten_the_list_of_changes():
+    files = wal_files(committed(ENTRIES[:8]), committed(ENTRIES[8:-1]))
+    write_files("purged", dict([max(files.items())]))
+    write_files("joined", wal_files(committed(ENTRIES[-2:]), member=2))
+    assert [change["name"] for change in document("changes --wal purged --wal joined --deleted")["changes"]] == ["shop"]

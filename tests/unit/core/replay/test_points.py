@@ -2,6 +2,7 @@
 
 import os
 import time
+from dataclasses import replace
 from datetime import UTC, datetime
 from unittest import mock
 
@@ -120,7 +121,8 @@ def test_revision_of_a_point(text, revision):
         ("17", "", "ends with the WAL", 16),
         ("14:59", "", "begins at 2030-01-31T14:00:00Z", 4),
         ("15:04", "", "ends at 2030-01-31T14:03:02Z", 16),
-        *((text, "a gap", "ends early: a gap", 16) for text in ("end", "17", "15:03:10", "before:ns/shop")),
+        *((text, "a gap", "ends early: a gap", 16) for text in ("end", "17", "15:03:10", "before:ns/other")),
+        ("before:ns/shop", "a gap", "ends early: a gap", 10),
     ],
 )
 def test_refusal_names_the_nearest_point(text, stop_reason, reason, nearest):
@@ -188,7 +190,7 @@ def test_no_such_deletion(text):
 def test_deletion_that_began_before_the_snapshot_is_refused():
     server = ApiServer([(b"/registry/namespaces/shop", sample_object("namespaces/shop", is_marked=True))])
     server.delete("namespaces/shop")
-    with pytest.raises(RefusedError, match="the beginning of the deletion is outside"):
+    with pytest.raises(RefusedError, match="before the snapshot was taken: name an older backup"):
         revision_of(server, "before:ns/shop")
 
 
@@ -198,3 +200,10 @@ def test_encrypted_namespace_is_refused():
     server.delete("namespaces/shop")
     with pytest.raises(RefusedError, match="encrypted at rest"):
         revision_of(server, "before:ns/shop")
+
+
+@pytest.mark.parametrize("typed", [["--snapshot", "latest"], ["--snapshot=latest"]])
+def test_retry_names_the_backup_that_latest_stood_for(typed):
+    step = replace(suggest_point(7), replaced_value=("latest", "m1:/b/a.db"))
+    line = step.to_shell("", ["recover", *typed, "--at", "14:02"])
+    assert line.replace("=", " ") == "orchestrator recover --snapshot m1:/b/a.db --at 7"

@@ -191,3 +191,19 @@ def test_kept_data_is_no_peer_of_the_live_wal():
     (source,) = read({"m1": wal_files(span(1, 12))})[1].used
     assert source.is_peer_of(replace(source, directory="m2"))
     assert not source.is_peer_of(replace(source, kind=KEPT, directory="member.kr-1/wal"))
+
+
+def test_kept_wal_says_that_the_cluster_has_gone_on():
+    _, sequence, _ = read({"/data.kr-run-1/wal": wal_files(span(1, 20))}, {"/data.kr-run-1/wal": KEPT})
+    assert sequence.end_note == "everything written after run run-1, which set this WAL aside"
+
+
+@pytest.mark.parametrize(("history", "has_gap"), [("000001", True), ("000002", False)])
+def test_later_series_of_the_same_history_shows_a_gap(history, has_gap):
+    files = wal_files(span(1, 12), span(13, 16), span(17, 30))
+    copies = {
+        f"000001-20300131t000000z-{0:016x}": without(files, 1, 2),
+        f"{history}-20300131t000000z-{2:016x}": without(files, 0, 1),
+    }
+    index, sequence, _ = read(copies, dict.fromkeys(copies, ARCHIVE))
+    assert (index, "it has a gap" in sequence.stop_reason) == (12, has_gap)
