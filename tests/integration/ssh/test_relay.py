@@ -235,8 +235,9 @@ async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
 
 FAULTY_SENDERS = {
     "other bytes": """record_and_exec='case $2 in ssh) shift; tr a b | "$@"; exit ;; esac; '$record_and_exec""",
-    "nothing": """record_and_exec='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; "
-    "'$record_and_exec""",
+    "nothing": (
+        """record_and_exec='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; '$record_and_exec"""
+    ),
     "failures without end": "forward() { while echo gave 1 no; do sleep 0.01; done; }",
     "progress without end": "forward() { while echo at 1; do sleep 0.1; done; }",
 }
