@@ -361,7 +361,7 @@ def test_missing_cluster_scoped_objects_are_reported_with_recovery_command(plane
         assert (ended.code != 0, "its volume needy is gone" in ended.err) == (True, True), ended
     plane.kubectl("delete", "pvc/copy", "--namespace=needy")
     ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
-    assert (ended.code, "cannot work yet" in ended.error) == (10, True), ended
+    assert (ended.code, "still lack something" in ended.error) == (10, True), ended
     assert not {"dataSource", "dataSourceRef", "volumeName"} & get(plane, "pvc/copy", "needy")["spec"].keys()
     command = re.search(r"^next: orchestrator (.*)", ended.err, re.MULTILINE)[1]
     assert orchestrator(plane, *shlex.split(command), "--confirm", NAME).code == 0
