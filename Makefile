@@ -64,8 +64,9 @@ test: check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
 
 # Two cores can run one cluster at a time. Only the lab is idle enough for other tests to run in parallel.
+# The hosts of an interrupted run restart with Docker, and would slow this run until its timeouts expire.
 e2e: e2e-prepare
-	@$(MAKE) --no-print-directory $(PUBLISH_READY)
+	@$(MAKE) --no-print-directory $(PUBLISH_READY) real-down lab-down
 	@$(MAKE) --no-print-directory --jobs=2 lab-test e2e-machine
 	@$(MAKE) --no-print-directory real-kubeadm real-kublr real-external-etcd
 

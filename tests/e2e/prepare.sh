@@ -23,6 +23,7 @@ make e2e changes this machine:
   - It installs these Debian packages:${missing:- none}.
   - It installs and starts Docker if no engine answers, and keeps images named lab-*, real-*, etcd* and kube-apiserver.
   - It keeps Kubernetes (from conda-forge, or built by Go) and etcd (built by Go) in ~/.cache/orchestrator-real.
+  - It removes the clusters that make lab-up, make real-up or an interrupted run has left.
   - While it runs, there are containers, Docker networks, test users with sudo rules, and a higher inotify limit.
 EOF
 
