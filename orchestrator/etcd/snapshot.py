@@ -285,6 +285,12 @@ def _members(database: bbolt.Database) -> Iterator[SnapshotMember]:
             raise CorruptError(f"bucket 'members': {bytes(key)!r} is not a member: {error}") from error
 
 
+def read_learners(database: bbolt.Database) -> set[str]:
+    """Return the ids of the members that have no vote. The database must have passed ``read_snapshot``."""
+    members = database.entries(b"members")
+    return {bytes(key).decode() for key, value in members if json.loads(bytes(value)).get("isLearner")}
+
+
 def _alarms(database: bbolt.Database) -> Iterator[str]:
     """Read the bucket ``alarm``: the entry's key is an etcdserverpb.AlarmMember (member id, alarm type)."""
     for key, _ in database.entries(b"alarm"):

@@ -14,7 +14,7 @@ first requests in the WAL expect several outdated revisions in ascending order, 
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from enum import IntEnum
 from itertools import pairwise
@@ -124,6 +124,10 @@ class WriteInference:
     def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
         """Return whether a WAL is from the same cluster as the entries so far."""
         return self._cluster_id in ("", owner.cluster_id)
+
+    def is_quorum(self, members: Set[str]) -> bool:
+        """Return whether these members are a majority. Without a snapshot, it is unknown which ones have a vote."""
+        return len(members) > self.voter_count // 2
 
     def start_wal(self) -> None:
         """Do nothing: ``feed`` skips the entries that it has seen."""

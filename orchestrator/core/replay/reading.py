@@ -6,7 +6,7 @@ fails. A copy is read until it ends or is damaged. Reading then continues with a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Sequence, Set
 from typing import Protocol
 
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, in_order_of_preference, would_win_election
@@ -39,9 +39,8 @@ class EntryConsumer(Protocol):
     def index(self) -> int:
         """The Raft index of the last entry that the consumer has."""
 
-    @property
-    def voter_count(self) -> int:
-        """The number of members that have a vote."""
+    def is_quorum(self, members: Set[str]) -> bool:
+        """Return whether these member ids include a majority of the members that have a vote."""
 
     def accepts(self, owner: WalOwner, first_entries: Iterable[RaftEntry] = ()) -> bool:
         """Return whether a WAL of this member, which begins with these entries, belongs to the cluster."""
@@ -219,7 +218,7 @@ class WalSequence:
 
     def _finish(self, source: WalSource, owner: WalOwner) -> None:
         """Handle a copy's last entries, which it does not mark as committed: use them if other WALs confirm them."""
-        are_all_committed = would_win_election(source, self._sources, self._consumer.voter_count)
+        are_all_committed = would_win_election(source, self._sources, self._consumer.is_quorum)
         for entry in self._reader.pending:
             if are_all_committed or entry.raft_index <= self._consumer.index:
                 self._feed_consumer(source, entry, owner)

@@ -6,7 +6,7 @@ earlier revision is then read from the replay's history. This way, entries after
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from itertools import chain
 
@@ -30,7 +30,7 @@ from orchestrator.etcd.requests import (
     decode_request,
     decode_sender,
 )
-from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.etcd.snapshot import ParsedSnapshot, read_learners
 from orchestrator.etcd.state_machine import StateMachine
 from orchestrator.etcd.wal_reader import CONF_CHANGE, NORMAL, RaftEntry, WalOwner
 from orchestrator.kubernetes.fields import CBOR_PREFIX, ENCRYPTED_PREFIX, PROTOBUF_PREFIX
@@ -104,8 +104,9 @@ class Replay:
         self.machine = StateMachine(self.base, self.scratch)
         self.confirmed_revision = self.base.facts.revision
         database, keys, history = self.base.database, self.base.keys, self.machine.history
-        self.voters = {member.id for member in self.base.facts.members}
-        self._members = self.voters | {
+        current_members = {member.id for member in self.base.facts.members}
+        self.voters = current_members - read_learners(database)
+        self._members = current_members | {
             bytes(key).decode("ascii", "replace") for key, _ in database.entries(b"members_removed")
         }
         self._newest_in_base = history.version_at(keys.entries - 1) if keys.entries else None
@@ -151,10 +152,9 @@ class Replay:
             owner.member_id in self._members or owner.member_id in added
         )
 
-    @property
-    def voter_count(self) -> int:
-        """The number of members that have a vote."""
-        return len(self.voters)
+    def is_quorum(self, members: Set[str]) -> bool:
+        """Return whether these members include a majority of the voters. Learners and removed members do not count."""
+        return len(self.voters & members) > len(self.voters) // 2
 
     def start_wal(self) -> None:
         """Prepare for the entries of another WAL, which may overlap with those that were applied."""

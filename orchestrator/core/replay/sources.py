@@ -9,7 +9,7 @@ from __future__ import annotations
 import binascii
 import re
 from base64 import b64decode
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence, Set
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -130,14 +130,14 @@ def in_order_of_preference(sources: Iterable[WalSource]) -> list[WalSource]:
     return sorted(ranked, key=lambda source: source.kind)
 
 
-def would_win_election(source: WalSource, sources: Sequence[WalSource], voters: int) -> bool:
+def would_win_election(source: WalSource, sources: Sequence[WalSource], is_quorum: Callable[[Set[str]], bool]) -> bool:
     """Return whether this WAL is the most advanced of a quorum of members.
 
     Such a member would become the leader and commit all its entries. Those include every acknowledged write ("In
     Search of an Understandable Consensus Algorithm", 5.4.1), even one that no WAL marks as committed yet.
     """
     ends = {peer.owner.member_id: peer.end for peer in sources if peer.is_peer_of(source) and peer.owner and peer.end}
-    return len(ends) > voters // 2 and source.end == max(ends.values())
+    return is_quorum(ends.keys()) and source.end == max(ends.values())
 
 
 def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_revision: int | None) -> str:

@@ -180,6 +180,29 @@ def test_unmarked_last_write_counts_only_with_a_quorum(others, end):
     assert sequence.end_note.startswith("1 last write left out") is (end == 15)
 
 
+VOTER, LEARNER = b'{"peerURLs":["http://m"]}', b'{"peerURLs":["http://m"],"isLearner":true}'
+
+
+@pytest.mark.parametrize(
+    ("members", "change", "end"),
+    [
+        ([VOTER, LEARNER, VOTER], None, 15),
+        ([VOTER, LEARNER, LEARNER, VOTER, VOTER], None, 15),
+        ([VOTER, VOTER, LEARNER, LEARNER], None, 16),
+        ([VOTER, VOTER, VOTER], 1, 15),  # the second member is removed
+        ([VOTER, LEARNER, VOTER], 0, 16),  # the second member is promoted
+    ],
+)
+def test_only_voters_confirm_an_unmarked_last_write(members, change, end):
+    log = span(1, 15)
+    if change is not None:
+        log = span(1, 14) + committed([RaftEntry(15, 2, CONF_CHANGE, wire.encode((2, change), (3, 2)))])
+    stored = [(b"%d" % number, member) for number, member in enumerate(members, 1)]
+    replay = Replay(base_snapshot([(b"key 10", b"value")], members=stored), MemoryScratch())
+    read_copies(replay, {"m1": wal_files([*log, entry_record(*entries(16, 16))]), "m2": wal_files(log, member=2)})
+    assert replay.index == end
+
+
 def test_longer_tail_of_a_deposed_leader_does_not_count():
     deposed = wal_files([*span(1, 15), *map(entry_record, entries(16, 19, value=b"lost"))])
     elected = wal_files([*span(1, 15), entry_record(*entries(16, 16, term=3))], member=2)
