@@ -42,6 +42,7 @@ from orchestrator.core.plans.reconcile import (
 )
 from orchestrator.core.runs.late import allows_late_now, with_late_advice
 from orchestrator.core.runs.markers import attempt_number, parse_action_records, parse_attempts, parse_hold, parse_run
+from orchestrator.core.runs.past import had_plan
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import join_names, printable
 from orchestrator.engine.host_file import read_bytes
@@ -264,9 +265,18 @@ async def list_run_ids(cluster: Cluster) -> list[str]:
 
 
 async def newest_run(cluster: Cluster) -> RunState:
-    """Return the open run, or else the most recent one. Raises UsageError if the masters know no run."""
-    state = await lookup_run(cluster, None)
-    return state or await require_run(cluster, next(iter(await list_run_ids(cluster)), None))
+    """Return the open run, or else the most recent one. Raises UsageError if the masters know no run.
+
+    Backups, salvages and rehearsals also leave a directory on a master. They have no plan, and are skipped.
+    """
+    if state := await lookup_run(cluster, None):
+        return state
+    for run in await list_run_ids(cluster):
+        state = await require_run(cluster, run)
+        if state.plan_hashes or had_plan(state.records):
+            return state
+    cluster.require_masters_connected()
+    raise UsageError("no run on any host", suggest_command("runs"))
 
 
 async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
