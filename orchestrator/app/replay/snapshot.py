@@ -77,7 +77,7 @@ async def replay_snapshot(
     source: ReadableSnapshot, request: ReplayRequest, spool: Spool, reporter: Reporter, cluster: Cluster | None
 ) -> ReadableSnapshot:
     """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact."""
-    wal = await open_wal(request.wal_directories, reporter, cluster)
+    wal = await open_wal(request.wal_directories, reporter, cluster, source.address)
     base, prefix = _open_base(source, reporter, allow_unhashed=request.allow_unhashed)
     real_etcd = _choose_real_etcd(base, wal, request)
     path = spool.part_path("replayed")
@@ -130,7 +130,7 @@ async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spo
     used. Raises RefusedError if no WAL reaches the plan's point any more.
     """
     directories = [Path(directory) for directory in facts.wal_directories if os.path.isdir(directory)]  # noqa: PTH112, ASYNC240
-    wal = await open_wal(directories, cluster.reporter, cluster)
+    wal = await open_wal(directories, cluster.reporter, cluster, facts.base)
     base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
     path = spool.part_path("replayed")
     async with _replay_wal(source, base, wal, spool, records_requests=False) as replayed:

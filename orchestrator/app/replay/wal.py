@@ -6,6 +6,7 @@ A segment crosses the network compressed, and is held only in memory.
 from __future__ import annotations
 
 import asyncio
+import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
 from orchestrator.core import timeouts
+from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
@@ -78,22 +80,31 @@ class WalAccess:
             raise WalError(error.strerror) from error
 
 
-async def open_wal(directories: Sequence[Path], reporter: Reporter, cluster: Cluster | None) -> WalAccess:
-    """Find the WAL in these directories or, if none are given, on the cluster's masters. Raises UsageError."""
+async def open_wal(
+    directories: Sequence[Path], reporter: Reporter, cluster: Cluster | None, base: str = ""
+) -> WalAccess:
+    """Find the WAL in these directories or, if none are given, on the cluster's masters. Raises UsageError.
+
+    If ``base`` is the address of a backup on a master, the masters also look for an archive in its directory.
+    """
     local = [source for directory in directories for source in find_local_sources(directory)]
     if cluster is None:
         return WalAccess(local, reporter)
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     if local:
         return WalAccess(local, reporter, cluster, observation.facts_by_host)
-    sources, unread = await list_wals(cluster, observation.facts_by_host)
+    location = parse_location(base)
+    base_directory = posixpath.dirname(location.path) if isinstance(location, HostLocation) else ""
+    sources, unread = await _list_wals(cluster, observation.facts_by_host, base_directory)
     return WalAccess(sources, reporter, cluster, observation.facts_by_host, observation.reasons | unread)
 
 
-async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[list[WalSource], dict[str, str]]:
+async def _list_wals(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], base_directory: str
+) -> tuple[list[WalSource], dict[str, str]]:
     """Return the copies of the WAL on these masters, and the reason for each master that could not list them."""
     scripts = {
-        host: Script(file="observe/wal.sh", values=wal_locations(cluster, host, etcd))
+        host: Script(file="observe/wal.sh", values=wal_locations(cluster, host, etcd, base_directory))
         for host, facts in facts_by_host.items()
         if (etcd := facts.member.config)
     }
@@ -109,7 +120,7 @@ async def list_wals(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) ->
     return sources, unread
 
 
-def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig) -> ScriptValues:
+def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig, base_directory: str = "") -> ScriptValues:
     """Return the input of `observe/wal.sh`: where a master may have copies of the WAL."""
     return {
         "data": etcd.data,
@@ -117,4 +128,5 @@ def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig) -> ScriptValues
         "wal": etcd.wal_dir,
         "state": cluster.inventory.host(host).paths.state,
         "cluster": cluster.inventory.cluster,
+        "base_directory": base_directory,
     }

@@ -1,7 +1,8 @@
 # Lists the directories that hold a copy of etcd's write-ahead log (WAL): the member's own, those that restores have set
 # aside, and the archive of scheduled backups. Changes nothing.
-# values: data member [wal] state cluster
+# values: data member [wal] state cluster [base_directory]
 #   data, member, wal   etcd's data volume, its `member` directory, and its WAL directory if that is separate
+#   base_directory      the directory of the backup that the WAL is replayed onto, if that backup is on a master
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/maybe_gzip.sh" %}
 read_blocks() { # FILE FIRST COUNT: prints blocks of 256 KiB.
@@ -46,4 +47,9 @@ if [ -n "$wal" ]; then
 fi
 # The schedule's script names the directory of the backups.
 backups=$(grep -o "folder='[^']*'" "$state/backup-$cluster.sh" 2>/dev/null | head -n 1 | cut -d "'" -f 2)
-for series in "${backups:-/var/backups/etcd-$cluster}"/wal/*; do describe ARCHIVE "$series"; done
+backups=${backups:-/var/backups/etcd-$cluster}
+for series in "$backups"/wal/*; do describe ARCHIVE "$series"; done
+# A reinstalled master has lost that script, but may still have the disk with the backups.
+if [ -n "$base_directory" ] && [ "$base_directory" != "$backups" ]; then
+    for series in "$base_directory"/wal/*; do describe ARCHIVE "$series"; done
+fi

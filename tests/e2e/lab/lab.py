@@ -262,6 +262,11 @@ class Lab:
         replace = f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}"
         self.exec(host, ["sh", "-c", f"{replace} && {_KILL_ETCD}"])
 
+    def damage_wal(self, host: str) -> None:
+        """Replace a master's WAL segments with files that etcd cannot read, then kill etcd. Its database stays."""
+        replace = "head -c 65536 /dev/urandom >$file.bad && mv $file.bad $file"
+        self.exec(host, ["sh", "-ec", f"for file in {DATA}/member/wal/*.wal; do {replace}; done; {_KILL_ETCD}"])
+
     def kill(self, host: str) -> None:
         """Cut a host's power."""
         run(["docker", "kill", self.container(host)])

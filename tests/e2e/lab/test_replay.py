@@ -61,13 +61,34 @@ def test_archived_segment_bridges_the_time_that_the_members_have_purged(fresh, l
         for master in MASTERS:  # as if etcd had purged its first segment
             fresh.exec(master.name, ["sh", "-c", f"rm {DATA}/member/wal/0000000000000000-*.wal"])
 
-        target = tmp_path / "end.db"
-        ended = laptop.run("snapshot", "replay", "latest", *inventory, "--at", "end", "--to", target, "--json")
-        assert ended.code == 0, ended
-        archived, live = json.loads(ended.out)["replay"]["sources"]
-        assert archived.startswith(f"{first}:/run/lab-backups/wal/") and live.endswith("/member/wal")
-        assert VALUE.encode() in target.read_bytes()
+        assert_replay_uses_archive(fresh, laptop, "latest", tmp_path / "end.db")
+
+        script = f"{truth.STATE}/backup-lab.sh"  # a reinstalled master has lost it
+        fresh.exec(first, ["mv", script, f"{script}.lost"])
+        try:
+            assert_replay_uses_archive(fresh, laptop, f"{first}:/run/lab-backups/", tmp_path / "reinstalled.db")
+        finally:
+            fresh.exec(first, ["mv", f"{script}.lost", script])
+
+        assert_salvage_prefers_database_to_archive(fresh, laptop, tmp_path / "salvaged.db")
     finally:
         removed = laptop.run(*schedule, "--remove")
         fresh.exec(first, ["rm", "-rf", "/run/lab-backups"])
     assert removed.code == 0, removed
+
+
+def assert_replay_uses_archive(lab, laptop, base, target):
+    ended = laptop.run("snapshot", "replay", base, "-i", lab.inventory, "--at", "end", "--to", target, "--json")
+    assert ended.code == 0, ended
+    archived, live = json.loads(ended.out)["replay"]["sources"]
+    assert archived.startswith(f"{MASTERS[0].name}:/run/lab-backups/wal/") and live.endswith("/member/wal")
+    assert VALUE.encode() in target.read_bytes()
+
+
+def assert_salvage_prefers_database_to_archive(lab, laptop, target):
+    """The archive ends before the last write, which only the databases still have."""
+    each(MASTERS, lambda master: lab.damage_wal(master.name))
+    ended = laptop.run("salvage", "-i", lab.inventory, "--to", target, "--etcd", ETCD)
+    assert ended.code == 0, ended
+    assert "`--snapshot latest` would reach only" in ended.err, ended
+    assert VALUE.encode() in target.read_bytes()
