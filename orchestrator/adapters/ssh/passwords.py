@@ -20,7 +20,10 @@ class WrongPasswordError(SshError):
 
 
 class PasswordGate:
-    """Obtains sudo passwords for one host at a time, and never sends a password that a host has rejected.
+    """Obtains sudo passwords for one host at a time, and limits how often a wrong one is sent.
+
+    If the first host rejects a password, no other host gets it. If a later host rejects it, that host has its own
+    account, so only that host never gets the password again.
 
     ``get_password`` takes a host's name and returns its password. It may prompt the operator.
     """
@@ -30,16 +33,18 @@ class PasswordGate:
         self._lock = asyncio.Lock()
         self._accepted: set[tuple[str, str]] = set()
         self._refused_by: dict[tuple[str, str], str] = {}
+        self._refused_later: set[tuple[str, tuple[str, str]]] = set()
 
     async def authenticate(self, host: str, user: str, try_password: Callable[[str], Awaitable[None]]) -> None:
-        """Call ``try_password`` with the host's password, unless any host has rejected that password for this user.
+        """Call ``try_password`` with the host's password, unless it is known to be wrong for this user.
 
         While a new password is being tried for the first time, all other hosts wait. Raises SshError.
         """
         async with self._lock:
             password = await self._get_password(host)
             credentials = (user, password)
-            if refusing_host := self._refused_by.get(credentials):
+            refusing_host = host if (host, credentials) in self._refused_later else self._refused_by.get(credentials)
+            if refusing_host:
                 raise SshError(
                     Failure.SUDO, f"{host}: the sudo password was not sent, because {refusing_host} refused it"
                 )
@@ -51,4 +56,8 @@ class PasswordGate:
                     raise
                 self._accepted.add(credentials)
                 return
-        await try_password(password)
+        try:
+            await try_password(password)
+        except WrongPasswordError:
+            self._refused_later.add((host, credentials))
+            raise

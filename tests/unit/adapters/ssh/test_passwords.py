@@ -40,3 +40,21 @@ async def test_wrong_password_reaches_one_host(passwords: dict[str, str], sent: 
     errors = await asyncio.gather(*logins, return_exceptions=True)
     assert "".join(tried) == sent
     assert "".join(host for host, error in zip(passwords, errors, strict=True) if error is None) == accepted
+
+
+async def test_host_with_its_own_account_gets_a_wrong_password_once() -> None:
+    tried: list[str] = []
+
+    async def ask(_: str) -> str:
+        return "shared"
+
+    async def attempt(host: str, _: str) -> None:
+        tried.append(host)
+        if host == "b":
+            raise WrongPasswordError(host)
+
+    gate = PasswordGate(ask)
+    logins = (gate.authenticate(host, "ops", partial(attempt, host)) for host in "abbca")
+    errors = await asyncio.gather(*logins, return_exceptions=True)
+    assert "".join(tried) == "abca"
+    assert [error is None for error in errors] == [True, False, False, True, True]
