@@ -10,7 +10,6 @@ fences those attempts, and reads the host's markers (the files that record the s
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
@@ -65,16 +64,15 @@ class Fence:
 
         Call this after a failure: if a newer attempt exists, that attempt decides how to handle the failure.
         """
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(FENCE_QUERY_S):
-                hosts = self.plan.inventory.masters
-                newest_attempts = await asyncio.gather(
-                    *(read_newest_attempt_name(self.remotes, host, self.plan.run) for host in hosts),
-                    return_exceptions=True,
-                )
-                for host, attempt in zip(hosts, newest_attempts, strict=True):
-                    if isinstance(attempt, str) and supersedes(attempt, self.attempt):
-                        raise self.fenced_error(host.name, attempt)
+        hosts = self.plan.inventory.masters
+        # Each read has its own timeout, so that a hung master cannot hide the responses of the others.
+        reads = (read_newest_attempt_name(self.remotes, host, self.plan.run) for host in hosts)
+        newest_attempts = await asyncio.gather(
+            *(asyncio.wait_for(read, FENCE_QUERY_S) for read in reads), return_exceptions=True
+        )
+        for host, attempt in zip(hosts, newest_attempts, strict=True):
+            if isinstance(attempt, str) and supersedes(attempt, self.attempt):
+                raise self.fenced_error(host.name, attempt)
 
     def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
         """Return an error that says that a newer attempt has fenced this attempt on the host."""
