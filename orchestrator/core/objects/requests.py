@@ -15,6 +15,8 @@ from orchestrator.kubernetes.registry import ObjectKey
 Json = Any
 
 _RETRYABLE_MESSAGES = ("not found", "status unknown for quota")
+# The validation errors that quote a field's value (k8s.io/apimachinery, pkg/util/validation/field/errors.go).
+_QUOTED_VALUE = re.compile(r"(?:Invalid|Unsupported|Duplicate) value|Not found: ")
 _WEBHOOK_FAILURE = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|conversion webhook for (.+?) failed')
 
 
@@ -92,7 +94,7 @@ def is_write_conflict(response: ApiResponse) -> bool:
 def rejection_message(item: RecoveryItem, response: ApiResponse) -> str:
     """Return the API server's reason for rejecting a write.
 
-    If the object's data is secret, the message is cut off before the first value that it quotes.
+    If the object's data is secret, the message is cut off before the first validation error that quotes a value.
     """
     message = response.message
-    return message.partition("Invalid value")[0].rstrip(": ") if item.is_secret else message
+    return _QUOTED_VALUE.split(message)[0].rstrip(": ") if item.is_secret else message

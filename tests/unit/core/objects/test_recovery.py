@@ -347,8 +347,9 @@ def test_arbitrary_response_body_does_not_raise(body: Any) -> None:
     assert item.action in (RecoveryAction.CONFLICT, RecoveryAction.SAME, RecoveryAction.REPLACE)
 
 
-def test_rejection_of_a_secret_hides_its_value() -> None:
-    response = ApiResponse(422, {"message": 'Secret "a" is invalid: data[b]: Invalid value: "hunter2": no'})
+@pytest.mark.parametrize("error", ["Invalid value", "Unsupported value", "Duplicate value", "Not found"])
+def test_rejection_of_a_secret_hides_its_value(error: str) -> None:
+    response = ApiResponse(422, {"message": f'Secret "a" is invalid: data[b]: {error}: "hunter2": no'})
     item = RecoveryItem(
         ObjectKey("secrets", "shop", "a"), RecoveryAction.CREATE, "", manifest("Secret", data={"b": "hunter2"})
     )
