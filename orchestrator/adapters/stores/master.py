@@ -79,9 +79,12 @@ class MasterSnapshot:
         """
         path = f"{self._path}{CHECKSUM_SUFFIX}"
         output = await self._read_head(path, MAX_CHECKSUM_BYTES)
-        if output.failure:
-            raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {output.detail}", suggest_retry())
-        return output.stdout if output.exit_code == 0 else None
+        if output.exit_code == 0:
+            return output.stdout
+        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        if "No such file" in reason and not output.failure:  # host scripts run with LC_ALL=C
+            return None
+        raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {reason}", suggest_retry())
 
     async def measure(self, *, with_sha256: bool = True) -> tuple[int, str]:
         """Return the file's size in bytes and its sha256, both computed on the host.
