@@ -144,7 +144,8 @@ class _ObjectDecoder:
     def _entry(self, kind: str, entry: wire.Value, path: str) -> tuple[str, Json]:
         """Decode an entry of a map, whose key is field 1 and whose value is field 2."""
         entry_fields = dict(wire.fields(_message(entry)))
-        return _text(entry_fields.get(1)), self._single(kind, entry_fields.get(2), path)
+        default = _EMPTY if kind == "bytes" else None  # Go decodes a missing value as empty bytes, not as nil
+        return _text(entry_fields.get(1)), self._single(kind, entry_fields.get(2, default), path)
 
     def _single(self, kind: str, value: wire.Value | None, path: str) -> Json:
         if scalar := _SCALARS.get(kind):
@@ -224,7 +225,7 @@ def _duration(message: memoryview) -> str:
     if nanos < 10**9:
         for unit, size in (("ms", 10**6), ("µs", 10**3), ("ns", 1)):
             if nanos >= size:
-                return f"{sign}{nanos / size:g}{unit}"
+                return f"{sign}{nanos / size:.9g}{unit}"
         return "0s"
     minutes, rest = divmod(nanos, 60 * 10**9)
     seconds = f"{rest // 10**9}.{rest % 10**9:09}".rstrip("0").rstrip(".")
@@ -241,7 +242,7 @@ _SCALARS: dict[str, Callable[[wire.Value | None], Json]] = {
     "int": _number,
     "bool": lambda value: bool(_number(value)),
     "double": _double,
-    "bytes": lambda value: b64encode(_message(value)).decode() or None,
+    "bytes": lambda value: None if value is None else b64encode(_message(value)).decode(),
 }
 _CUSTOM_JSON: dict[str, Callable[[memoryview], Json]] = {
     "meta/v1.Time": _time,

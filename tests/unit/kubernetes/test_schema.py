@@ -13,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError
 from orchestrator.kubernetes.schema import Schema
 from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes, volume_bytes
@@ -43,6 +44,21 @@ def test_quantities_are_text_and_inlined_structs_are_merged() -> None:
     spec = SCHEMA.decode(volume_bytes("pv-1", "ebs.csi.aws.com", "vol-1", ("shop", "data"))).value["spec"]
     assert spec["capacity"] == {"storage": "10Gi"}
     assert spec["csi"] == {"driver": "ebs.csi.aws.com", "volumeHandle": "vol-1"}
+
+
+@pytest.mark.parametrize("entry", [wire.encode((1, b"password"), (2, b"")), wire.encode((1, b"password"))])
+def test_empty_value_in_a_secret_is_an_empty_string(entry: bytes) -> None:
+    value = object_bytes("v1", "Secret", "", "", "") + wire.encode((2, wire.encode((2, entry))))
+    assert SCHEMA.decode(value).value["data"] == {"password": ""}
+
+
+@pytest.mark.parametrize(
+    ("nanos", "text"), [(123_456_789, "123.456789ms"), (300_000_000, "300ms"), (3_601_500_000_000, "1h0m1.5s")]
+)
+def test_duration_is_formatted_as_in_go(nanos: int, text: str) -> None:
+    schema = Schema({"v1 Timer": "Timer"}, {"Timer": ["2 period o meta/v1.Duration"]})
+    value = object_bytes("v1", "Timer", "", "", "") + wire.encode((2, wire.encode((2, wire.encode((1, nanos))))))
+    assert schema.decode(value).value["period"] == text
 
 
 def test_unknown_fields_are_reported() -> None:
