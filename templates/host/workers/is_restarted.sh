@@ -1,5 +1,5 @@
-# Exits 0 if the host or its kubelet has started since the restart step began. Prints that start time, in seconds since 1970
-# by this host's clock.
+# Exits 0 if everything that HOW names has started since the restart step began. Prints when the host or its kubelet
+# started, in seconds since 1970 by this host's clock.
 # values: restarts how kubelet
 #   restarts   the directory of the step that restarts the worker
 #   how        what that step restarts: `reboot` (the host), `services`, or `pods` (the services and all pods)
@@ -9,13 +9,10 @@ start_ticks() { # PID: prints when the process started, in clock ticks since boo
     set -- ${stat##*) } # the fields after `PID (NAME)`; the 20th is the start time
     echo "${20}"
 }
-boot= began=
-for started in "$restarts"/*/started; do
-    if [ -e "$started" ]; then read -r boot _ began _ <"$started"; fi
-done
+began=$(began_at "$restarts"/*/started | tail -n 1) # the latest attempt; 0 if the host has rebooted since
 [ -n "$began" ] || { echo "not restarted yet"; exit 1; }
 is_after_step() { # TICKS: succeeds if that time since boot is after the step began, or if the host has rebooted since.
-    [ "$boot" != "$(cat /proc/sys/kernel/random/boot_id)" ] || [ "$1" -gt "$began" ]
+    [ "$began" -eq 0 ] || [ "$1" -gt "$began" ]
 }
 if [ "$how" = reboot ]; then
     # If the host is a container, it shares its machine's boot id. Only the start time of its first process reveals a

@@ -212,9 +212,9 @@ def test_action_fails_if_service_does_not_stop(host: FakeHost, stuck: str) -> No
     assert host.calls == [f"systemctl stop {unit}" for unit in ALL_UNITS[: ALL_UNITS.index(stuck) + 1]]
 
 
-def mark_started(host: FakeHost, boot: str, ticks: int) -> None:
+def mark_started(host: FakeHost, boot: str, ticks: int, attempt: str = "1-a1b2") -> None:
     """Write the start marker of the worker's restart, with a boot ID and the clock ticks since that boot."""
-    directory = host.folder / "steps/workers.restart/1-a1b2"
+    directory = host.folder / "steps/workers.restart" / attempt
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "started").write_text(f"{boot} 77 {ticks} 1795360500\n")
 
@@ -231,6 +231,12 @@ BOOT = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 def start_ticks(pid: int) -> int:
     """Read field 22 of /proc/PID/stat (proc(5)); field 2 is the name, in parentheses."""
     return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19])
+
+
+def test_restart_must_follow_the_latest_attempt(host: FakeHost) -> None:
+    mark_started(host, "another-boot", 1, "9-a1b2")
+    mark_started(host, BOOT, start_ticks(1) + 1, "10-c3d4")  # sorts first as text
+    assert is_restarted(host, "reboot").stdout == "not rebooted yet\n"
 
 
 def test_reboot_is_detected_by_boot_id_or_init_start_time(host: FakeHost) -> None:
