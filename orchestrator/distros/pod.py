@@ -229,7 +229,9 @@ def _container(
     mounts = {}
     for mount in _mappings(entry.get("volumeMounts")):
         if volume := volumes.get(_text(mount.get("name"))):
-            sub_path = _expand_references(mount.get("subPath") or mount.get("subPathExpr"), variables, expansions)
+            sub_path = _text(mount.get("subPath")) or _expand_references(
+                mount.get("subPathExpr"), variables, expansions
+            )
             if len(volume + sub_path) > _MAX_PATH_LENGTH:
                 raise ManifestError(f"the volume {volume[:80]} has a path of more than {_MAX_PATH_LENGTH} characters")
             mounts[posixpath.normpath(_text(mount.get("mountPath")))] = posixpath.normpath(

@@ -128,9 +128,10 @@ def test_data_directory_may_be_below_volume_root() -> None:
     assert etcd.member_path == "/mnt/master-pd/etcd/default.etcd/member"
 
 
-def test_sub_path_is_applied() -> None:
-    text = edited(lambda spec: spec["containers"][0]["volumeMounts"][0].update(subPath="v3"))
-    assert parse(text).member_path == "/mnt/master-pd/etcd/v3/member"
+@pytest.mark.parametrize("sub_path", ["v3", "v$$3"])
+def test_sub_path_is_applied_literally(sub_path: str) -> None:
+    text = edited(lambda spec: spec["containers"][0]["volumeMounts"][0].update(subPath=sub_path))
+    assert parse(text).member_path == f"/mnt/master-pd/etcd/{sub_path}/member"
 
 
 def test_paths_are_expanded_and_normalised() -> None:
