@@ -112,7 +112,11 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
 def _resolve_host(entry: _HostEntry, units: Mapping[str, str]) -> Host:
     node = entry.settings.get("node") or entry.name
     identity = {"name": entry.name, "role": _GROUPS[entry.group], "node": node}
-    return Host.model_validate({**_deep_merge({"units": units} if units else {}, entry.settings), **identity})
+    host = Host.model_validate({**_deep_merge({"units": units} if units else {}, entry.settings), **identity})
+    if host.units.runtime.endswith(".service"):  # the runtime is recognized by its bare name
+        bare_units = host.units.model_copy(update={"runtime": host.units.runtime.removesuffix(".service")})
+        return host.model_copy(update={"units": bare_units})
+    return host
 
 
 def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> Iterator[Fault]:

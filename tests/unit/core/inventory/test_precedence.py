@@ -175,3 +175,12 @@ def test_unknown_host_is_refused(tmp_path: Path) -> None:
 )
 def test_batch_size_from_count_or_percentage(batch: int | str, workers: int, size: int) -> None:
     assert WorkerPolicy(batch=batch).batch_size(workers) == size
+
+
+def test_runtime_may_be_written_with_its_unit_suffix() -> None:
+    def parse(runtime: str) -> object:
+        master = {"address": "10.0.0.1", "units": {"runtime": runtime}}
+        document = {"format": 1, "cluster": "prod", "distribution": "kublr", "masters": {"hosts": {"a": master}}}
+        return parse_inventory(read_yaml(yaml.safe_dump(document)), "any.yml", DISTROS).masters
+
+    assert parse("containerd.service") == parse("containerd")
