@@ -163,7 +163,8 @@ class HostKeyCheck(asyncssh.SSHClient):
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.via:
             scan = f"ssh {endpoint.via.address} {scan}"
-        if endpoint.proxy_command:  # ssh-keyscan does not support a ProxyCommand
+        has_alias = endpoint.settings is not None and endpoint.settings.get("HostKeyAlias")
+        if endpoint.proxy_command or has_alias:  # ssh-keyscan supports neither
             config = ("-F", *endpoint.configs) if endpoint.configs != default_configs() else ()
             login = ("-p", str(endpoint.port), *(("-l", endpoint.user) if endpoint.user else ()), endpoint.address)
             scan = shlex.join(("ssh", *config, "-o", "StrictHostKeyChecking=ask", *login, "true"))

@@ -174,6 +174,13 @@ async def test_host_key_alias_is_respected(sshd: Sshd, home: Path) -> None:
         assert await echo_hello(remote) == "hello\n"
 
 
+async def test_unknown_key_under_an_alias_is_added_with_ssh(sshd: Sshd, home: Path) -> None:
+    config = home / "config"
+    config.write_text("Host 127.0.0.1\nHostKeyAlias some-name\n")
+    output = await connection_failure(host(sshd, known_hosts=(), config=str(config)))
+    assert f"add it: ssh -F {config} -o StrictHostKeyChecking=ask -p {sshd.port} " in output.detail
+
+
 async def test_pinned_key_is_accepted(sshd: Sshd) -> None:
     for pin in (fingerprint(sshd.directory / "host_key.pub"), (sshd.directory / "host_key.pub").read_text().strip()):
         async with connect(host(sshd, known_hosts=(), host_key=(pin,))) as (_, remote):
