@@ -79,15 +79,14 @@ def controller_pods(facts: HostFacts) -> Controllers:
     return Controllers(pods=tuple(part.value for part in CONTROLLERS if manifest_names(facts.pods, part)))
 
 
-def move_manifests_script(file: str, host: Host, run: str, *files: str) -> Script:
-    """Return a call of the script ``file``, which moves the manifests ``files`` out of kubelet's directory or back.
+def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:
+    """Return a call of ``script``, which either moves the manifests out of kubelet's directory or moves them back.
 
-    ``run`` is the id of the restore. While the manifests are moved away, they are in the directory `MANIFESTS.kr-RUN`,
-    next to kubelet's.
+    In between, they are kept in a sibling directory whose name ends with ``run``, the id of the restore.
     """
     directory = host.paths.manifests
-    values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": files}
-    return Script(file=file, values=values, timeout_s=timeouts.SMALL_WRITE_S)
+    values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": manifests}
+    return Script(file=script, values=values, timeout_s=timeouts.SMALL_WRITE_S)
 
 
 def service_name(unit: str) -> str:

@@ -36,7 +36,7 @@ class KublrControlPlane:
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the API server to ``host_facts``, with findings for services that a restore cannot stop."""
+        """Record the API server's settings in ``host_facts``, and report services that a restore cannot stop."""
         # Every master has an API server, even if it is not recognized in the vendor's pod.
         api = replace(read_api(host_facts.pods), is_installed=True)
         return replace(
@@ -84,7 +84,7 @@ def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report what would keep a restore from stopping Kublr's services and the control plane's containers."""
     runtime = runtime_unit(host, facts)
     if facts.kubelet.running_on and not facts.kubelet.runtime:
-        what = f"pods run on {' and on '.join(facts.kubelet.running_on)}, and kubelet's settings name neither"
+        what = f"{' and '.join(facts.kubelet.running_on)} have pods, and kubelet's settings do not show which it uses"
         yield block("runtime", host.name, what, "stop the containers of the runtime that kubelet no longer uses")
     elif runtime not in CRI_RUNTIMES:
         yield from _check_docker(host, facts, runtime)
@@ -100,7 +100,7 @@ def _check_docker(host: Host, facts: HostFacts, runtime: str) -> Iterator[Findin
         yield from common.missing_unit_findings(host, facts, f"{runtime}.service")
     elif state == "not-found" or "docker" in facts.machine.missing_tools:
         missing = f"the unit {runtime}.service" if state == "not-found" else "the docker command"
-        what = f"no container runtime found: nothing shows that containerd runs the pods, and {missing} is missing"
+        what = f"no container runtime found: containerd was not detected, and for Docker {missing} is missing"
         yield block("runtime", host.name, what, "set `units.runtime` to containerd, or to the name of Docker's unit")
     if facts.machine.live_restore:
         yield block(

@@ -32,7 +32,7 @@ class StaticPodControlPlane:
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the API server to ``host_facts``, with findings for a missing kubelet or missing manifests."""
+        """Record the API server's settings in ``host_facts``, and report a missing kubelet or missing manifests."""
         kubelet = common.service_name(host.units.kubelet)
         if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
             return replace(host_facts, api=read_api(()))  # this host runs only etcd

@@ -50,7 +50,7 @@ _DEFAULTS = {
 """etcd's defaults (etcd 3.4 to 3.6, embed/config.go). Debian's and Red Hat's packages use them for a single member."""
 
 FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 class SystemdEtcd(WithoutAgent):

@@ -86,7 +86,7 @@ class ActionRunner:
         return await transfers.copy_to(host, push, lambda: self.open_source(push), report_progress)
 
     def command(self, step: Step) -> Command:
-        """Return the command that the step runs on its host. Running it also writes the step's marker."""
+        """Return the command that the step runs on its host. The wrapper that runs it writes the step's marker."""
         match step.act:
             case Push() | Pause() | LocalHook():
                 return Command(("true",))  # nothing to run on the host: this no-op only writes the marker

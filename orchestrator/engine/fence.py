@@ -1,4 +1,4 @@
-"""Make sure that only one attempt at a run changes the hosts.
+"""Keep two processes from changing the hosts of the same run.
 
 A run is the execution of a plan, and an attempt is one process that works on it. An attempt that is fenced on a host
 cannot start any more actions there.

@@ -167,7 +167,7 @@ async def _gather_facts(
 
 
 FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float:

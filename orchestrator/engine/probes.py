@@ -26,7 +26,7 @@ class Prober:
 
     Attributes:
         remotes: The connections, by host name.
-        stop: A request to stop, which ends any polling.
+        stop: Whether the run has been asked to stop. If so, polling ends.
         prefetched: For each host, a query that was sent together with a step to save a round trip. The entry holds the
             query, its output and the time at which the output arrived. Such output is used at most once, and only while
             it is recent.
@@ -88,8 +88,8 @@ class Prober:
 
         - The answer has been YES for ``probe.dwell_s`` seconds.
         - The answer is WRONG, which waiting cannot fix.
-        - ``probe.wait_s`` seconds have passed without a YES.
-        - A stop is requested.
+        - ``probe.wait_s`` seconds have passed, and the latest answer is not YES.
+        - A stop is requested. The verdict can then be a YES that has not lasted long enough.
 
         ``on_poll`` is called with each verdict except the final one. ``since`` is the monotonic time at which an
         earlier probe found the same condition to be true. If it is given, ``probe.dwell_s`` counts from that time.

@@ -54,7 +54,7 @@ def _from_base64(text: object) -> bytes:
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
 BoundedList = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
-"""A list of bounded length, because each item and each validation error takes about a kilobyte of memory."""
+"""A list of limited length, so that a huge response cannot exhaust memory: each item takes about a kilobyte."""
 
 
 class _Response(BaseModel):
@@ -74,7 +74,11 @@ class Member(_Response):
 
 
 class HashKv(_Response):
-    """The hash of a member's keyspace at ``revision``. ``compacted_revision`` is -1 if it never compacted."""
+    """The hash of a member's keyspace.
+
+    ``revision`` comes from the response's header. It is the hashed revision if the latest one was requested.
+    ``compacted_revision`` is -1 if the member never compacted.
+    """
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"), ge=1)
     compacted_revision: int = Field(validation_alias="compact_revision")

@@ -112,6 +112,7 @@ class AlarmChange(NamedTuple):
 
 Operation = Put | DeleteRange | Read | Txn
 Maintenance = Compaction | LeaseGrant | LeaseRevoke | AlarmChange
+"""The requests that are not key-value operations or transactions."""
 Request = Txn | Put | DeleteRange | Maintenance
 _TARGETS, _OPERATORS = dict(enumerate(CompareTarget)), dict(enumerate(CompareOperator))
 
@@ -126,7 +127,7 @@ def decode_request(data: bytes) -> Request | None:
         fields.pop(_HEADER, None)
         fields.pop(1, None)  # the request's id
         # An empty entry starts a leader's term.
-        # Field 2 marks the v2 API: it is InternalRaftRequest.v2, or Method in an unwrapped Request.
+        # Requests of the v2 API have field 2, whether they are inside an InternalRaftRequest or stand alone.
         if not fields or _V2_REQUEST in fields or fields.keys() <= _WITHOUT_EFFECT:
             return None
         ((number, body),) = fields.items()

@@ -54,13 +54,13 @@ def startup_refusal(server: Minor, written: Minor | None, downgrade_to: Minor | 
         return f"etcd {format_version(server)} does not start with data of {format_version(written)}"
     if server == (3, 5) and downgrade_to and downgrade_to != server:
         return (
-            f"etcd 3.5 does not start with data of a cluster that is on its way down to {format_version(downgrade_to)}"
+            f"etcd 3.5 does not start with data of a cluster that is being downgraded to {format_version(downgrade_to)}"
         )
     return ""
 
 
 def can_restore_for(tool: Minor, server: Minor) -> bool:
-    """Return whether an etcd of version ``server`` finds its peers in data restored by a tool of version ``tool``.
+    """Return whether an etcd of version ``server`` can use data that was restored by a tool of version ``tool``.
 
     etcd 3.6 and later read the member list from the database, but etcdctl 3.4 leaves the old cluster's members there
     (etcd 3.4, clientv3/snapshot/v3_snapshot.go).

@@ -45,7 +45,7 @@ _STORED_AS = {"controllers": "replicationcontrollers", "ingress": "ingresses"}
 
 
 def api_resource(resource: str) -> str:
-    """Return `GROUP/RESOURCE` for the ``resource`` of an ``ObjectKey``. The core group is the empty string.
+    """Return `GROUP/RESOURCE` for the ``resource`` of an ``ObjectKey``, such as `apps/deployments` or `/pods`.
 
     Return "" if no known API serves the resource, as for address ranges and the leases of API servers.
     """

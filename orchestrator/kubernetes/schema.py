@@ -39,7 +39,8 @@ class StructField(NamedTuple):
     Attributes:
         name: The name in JSON; empty if JSON inlines the field into its parent.
         flags: The letters `o`, `z` and `p`, as the module's docstring explains.
-        kind: The type: a scalar such as `string`, a struct's name, `[]TYPE`, `map TYPE` or `items TYPE`.
+        kind: The type: a scalar such as `string`, a struct's name, `[]TYPE` or `map TYPE`. `items TYPE` is a list
+            that protobuf wraps in a message.
     """
 
     name: str
@@ -150,7 +151,7 @@ class _ObjectDecoder:
     def _single(self, kind: str, value: wire.Value | None, path: str) -> Json:
         if scalar := _SCALARS.get(kind):
             return scalar(value)
-        if kind.startswith("items "):  # a Go list type with its own name is a message with one repeated field
+        if kind.startswith("items "):  # protobuf wraps a named Go slice type in a message with one repeated field
             return [self._single(kind[6:], item, path) for _, item in wire.fields(_message(value))]
         self._depth += 1
         if self._depth > _MAX_DEPTH:

@@ -1,4 +1,4 @@
-"""Provide a command with a temporary local snapshot of the moment that `--at` names."""
+"""Make a temporary local snapshot of the moment that `--at` names, for a command to read."""
 
 from __future__ import annotations
 
@@ -50,7 +50,11 @@ async def connect_with_replay(
 async def _replay_chosen_base(
     base: str, source: ReadableSnapshot, request: ReplayRequest, spool: Spool, cluster: Cluster
 ) -> ReadableSnapshot:
-    """Replay, and make a suggested retry name the same base: with another point, `latest` may mean another backup."""
+    """Replay the WAL onto ``source``, the backup that the argument ``base`` selected.
+
+    A refusal suggests another `--at`, for which `latest` could select a different backup. The suggested command
+    therefore names the backup's file.
+    """
     try:
         return await replay_snapshot(source, request, spool, cluster.reporter, cluster)
     except RefusedError as error:
@@ -67,7 +71,10 @@ def standalone_replay(
     *,
     always_connect: bool = False,
 ) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
-    """Return a context with the replayed snapshot and a reporter. Connect to the cluster only if necessary."""
+    """Return a context with the replayed snapshot and a reporter, for a command that needs no connection afterwards.
+
+    The cluster is contacted only if it has the base snapshot or the WAL, or if ``always_connect`` is set.
+    """
     location = parse_snapshot(base)
 
     async def make(spool: Spool) -> ReadableSnapshot:

@@ -59,7 +59,7 @@ class CompletedRun:
     """The result of a run that has reached the end of its plan.
 
     Attributes:
-        total_s: The duration of the whole command, including the collection of ``evidence`` and ``served``.
+        total_s: The duration of the whole command, including the checks after the plan's last phase.
         evidence: What the members contain after a restore.
         served: The result of checking that the API servers serve the restored data.
         error: The error to raise after the result is printed. It is set if workers did not become Ready, if the API
@@ -172,7 +172,7 @@ async def _run_attempt(
 
 
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
-    """If an earlier attempt stopped services, make the reported outage start when it stopped the first one."""
+    """Count the outage from the first stopped service, even if an earlier attempt stopped that service."""
     if earlier := find_outage(coordinator.plan, events):
         clock_offset_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
         result.stopped_at_s, result.paused_s = earlier.began_s - clock_offset_s, earlier.paused_s
@@ -255,7 +255,7 @@ async def _with_evidence(
     The end of the attempt is already in the journal, and no finding here changes that entry.
     """
     plan, proof = coordinator.plan, coordinator.result.proof
-    # The error already names the failed workers. Leave them out, so that their Nodes do not hide other problems.
+    # The error already names the failed workers. Skip their Nodes, so that the check reports only other problems.
     unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
     responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
@@ -318,8 +318,8 @@ async def resume(
 ) -> CompletedRun:
     """Continue a run from the state that is stored on its hosts.
 
-    ``confirm`` is called if this laptop has never executed the plan, because then the masters are the plan's only
-    source. It is also called if the current inventory has more workers than the plan, or a harsher restart policy.
+    ``confirm`` is called if this laptop has never executed the plan, because a master could have forged it. It is also
+    called if the current inventory has more workers than the plan, or a harsher restart policy.
 
     Raises LockedError if another process is still executing the run.
     """

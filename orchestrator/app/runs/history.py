@@ -304,7 +304,7 @@ FACTS = {
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/run.sh": "acts now plan_sha256 run times undone",
 }
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:

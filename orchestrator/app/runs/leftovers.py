@@ -18,7 +18,7 @@ from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
 FACTS = {"observe/leftovers.sh": "kept made missing released"}
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, RunLeftovers]:

@@ -78,6 +78,8 @@ async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Findi
     try:
         await read_live_keys(cluster, facts, "counting", add)
     except ResponseError as error:
-        return unchecked("live-alarm", "", f"what fills the database: {error}", "run `snapshot inspect` on a backup")
+        return unchecked(
+            "live-alarm", "", f"which resources fill the database: {error}", "run `snapshot inspect` on a backup"
+        )
     summary = ", ".join(f"{count:,} {printable(resource)}" for resource, count in counts.most_common(5))
     return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {summary}")

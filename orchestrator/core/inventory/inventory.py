@@ -23,8 +23,7 @@ class Role(StrEnum):
     """The role of a host in the restore.
 
     A `master` has an etcd member, and an `api` host has an API server but no etcd member. A `bastion` is an SSH jump
-    host. Two roles come from `--without` instead of the inventory file: a lost master is `left-out`, and a lost worker
-    is `skipped`.
+    host. If the operator excludes a host with `--without`, a master gets the role `left-out` and a worker `skipped`.
     """
 
     MASTER = "master"

@@ -45,7 +45,8 @@ def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -
         return ApiRequest("PUT", path + options, value)
     if item.action is RecoveryAction.RECONNECT:
         return ApiRequest("PATCH", path + options, value, MERGE_PATCH)
-    if (key.resource, key.name) == ("serviceaccounts", "default"):  # every new namespace gets this account
+    if (key.resource, key.name) == ("serviceaccounts", "default"):
+        # Kubernetes creates this account in every new namespace, so a POST would conflict.
         return ApiRequest("PATCH", f"{path}{options}&force=true", value, APPLY_PATCH)
     return ApiRequest("POST", collection + options, value)
 

@@ -47,7 +47,7 @@ FACTS = {
     "lib/hashkv.sh": "hashkv_round round",
     "start/is_equal.sh": "armed files hashkv_now hashkv_round health last_words members returned round",
 }
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def read_agreement_output(text: str) -> AgreementOutput:

@@ -125,7 +125,7 @@ def expected_counts(plan: Plan) -> dict[str, int]:
 # --- Responses ----------------------------------------------------------------------------------------------
 
 FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def read_api_responses(host: str, output: str) -> ApiServerResponses:

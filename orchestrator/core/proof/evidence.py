@@ -129,7 +129,7 @@ def contents_query(etcd: EtcdConfig, revision: int) -> Script:
 
 
 FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def read_member_evidence(

@@ -71,7 +71,7 @@ FACTS = {
     "start/is_restored.sh": "armed files hashkv hashkv_now health kept last_words members witnessed",
     "workers/is_node_ready.sh": "leases minions served_lease served_node",
 }
-"""The facts that this module reads, by the script that prints them."""
+"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
 
 
 def read_restore_output(output: Output) -> RestoreOutput:

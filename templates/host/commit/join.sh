@@ -2,16 +2,18 @@
 # values: program member [wal] [staged_wal] owner name peer_url peer_address revision others [peer_urls]
 # values: [runs_as] [peer_ca] [peer_cert] [peer_key] flags...
 #   program      the etcd binary
+#   member       the member directory that etcd creates
 #   wal          the separate WAL directory, if any
-#   staged_wal   where etcd writes its WAL first. If etcd were given WAL itself, it would delete that directory with
-#                the old files in it, and fail on a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
+#   staged_wal   a temporary WAL directory. If etcd were given the real one, it would delete it with the old files in
+#                it, and fail on a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
 #   owner        `UID:GID MODE LABEL` of the member directory; LABEL is its SELinux label
 #   runs_as      `UID:GID` of the service
 #   revision     the minimum revision that the member must reach
 #   others       the other members, as words PEER_URL=ADDRESS
-#   flags        further flags for etcd
-#   RUN/joined   marks success; a non-empty RUN/joined.part means that only moving the files into WAL remains
-# The client socket is a file that only root and etcd's user can open.
+#   flags        further flags for etcd, including --advertise-client-urls
+# The file `joined` in the run's directory marks success. A non-empty `joined.part` means that etcd has joined, but
+# its WAL files have yet to move to the real WAL directory.
+# To keep clients away, etcd serves them only on a Unix socket that root and its own user can open.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/hashkv.sh" %}
 {% include "host/lib/wal.sh" %}
@@ -79,7 +81,8 @@ if [ -n "$wal" ]; then
 fi
 as_etcd "$program" "$user" "$runs_as" "$peer_key" || exit 1
 exec 8<"$program" || exit 1
-set -- /proc/self/fd/8 "$@" # Run the binary through its descriptor: etcd's user may not reach the run's directory.
+# The binary can be in the run's directory, which only root can enter. Run it through its descriptor.
+set -- /proc/self/fd/8 "$@"
 timeout -k 10 6900 $become "$@" & # The timeout stops etcd even if this script is killed.
 joining_pid=$!
 stop_etcd() {
@@ -106,7 +109,7 @@ until [ "$reached" -ge "$revision" ]; do
 done
 stop_etcd
 for wal_file in "${staged_wal:-$member/wal}"/*.wal; do
-    [ -s "$wal_file" ] || { echo "it left no $wal_file"; exit 1; }
+    [ -s "$wal_file" ] || { echo "etcd has stopped, but $wal_file is missing or empty"; exit 1; }
 done
 echo "$reached" >"$joined.part" || exit 1
 sync "$joined.part" "$STATE/$RUN" || exit 1

@@ -2,7 +2,7 @@
 
 # find_images HUNG: chooses the runtimes that has_image queries, and must be called first. It skips runtimes that are
 # down, because a query would start them. It also skips those listed in HUNG, because every query would time out. If
-# RUNTIME names the runtime that kubelet uses, the others are ignored.
+# the global variable `runtime` is set, only that runtime is queried.
 find_images() {
     runtimes='' hung_runtimes=$1
     set -- docker containerd crio # In the loop, $1 is the runtime that `state` belongs to.
@@ -12,7 +12,7 @@ find_images() {
         fi
         shift
     done
-    case $runtimes in # containerd lists all its images as fast as it looks up one.
+    case $runtimes in # List containerd's images once, because that is as fast as a single lookup.
     *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;;
     esac
 }
@@ -29,6 +29,7 @@ has_image() { # NAME...: returns 0 if a runtime has the image under one of these
     done
     return "$verdict"
 }
+# Docker and CRI-O complete a short name themselves, so they need only the first name.
 docker_has_image() { timeout 5 docker image inspect "$1" >/dev/null 2>&1; }
 crio_has_image() { timeout 5 crictl -r unix:///run/crio/crio.sock inspecti -q "$1" >/dev/null 2>&1; }
 containerd_has_image() {

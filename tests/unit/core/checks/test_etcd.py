@@ -52,7 +52,7 @@ def run_checks(
             "install etcd 3.7 on every master",
         ),
         (snapshot_of("3.6.0", "3.7.0"), "3.6.0", "does not start with data of 3.7", "install etcd 3.7 on every master"),
-        (snapshot_of("3.5.0", None, "3.4.0"), "3.5.16", "on its way down to 3.4", "install etcd 3.4 on every master"),
+        (snapshot_of("3.5.0", None, "3.4.0"), "3.5.16", "being downgraded to 3.4", "install etcd 3.4 on every master"),
     ],
 )
 def test_etcd_that_refuses_the_data_blocks(snapshot: SnapshotFacts, version: str, what: str, remedy: str) -> None:
