@@ -115,7 +115,8 @@ end_transfer() {
     if [ -n "$line" ]; then revoke_key_under_lock -w 10; fi
     mv "$folder" "$folder.gone" 2>/dev/null # A process that is about to start cannot record its identity, and exits.
     for process in reader hop; do stop_receiver "$folder.gone/$process"; done
-    rm -rf "$folder.gone" "${pipe%/*}"
+    rm -rf "$folder.gone"
+    remove_pipe "${pipe%/*}"
 }
 
 print_size() { stat -c 'at %s' "$1"; }

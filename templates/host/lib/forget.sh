@@ -25,11 +25,18 @@ stop_receiver() { # FILE: kills the process that FILE identifies, which could ot
 clean_up_relay() {
     # These files identify the receiving and the sending process.
     for identity in "$1/$2"/relay.*/reader "$1/$2"/relay.*/hop; do stop_receiver "$identity"; done
-    rm -rf "$1/$2"/relay.*-* "/run/orchestrator-$2".*-*
+    rm -rf "$1/$2"/relay.*-*
+    for pipe_directory in "/run/orchestrator-$2".*-*; do remove_pipe "$pipe_directory"; done
     if [ -e "$1/$2/relay.keys" ]; then
         while read -r login keys; do revoke_key "$2" "$login" "$keys" || return 1; done <"$1/$2/relay.keys"
         rm -f "$1/$2/relay.keys"
     fi
+}
+
+# remove_pipe DIRECTORY: deletes a transfer's pipe and its directory. A sender that logged in while nobody was reading is
+# blocked opening the pipe, and would stay blocked forever. Holding the pipe open during the deletion releases it.
+remove_pipe() {
+    if [ -p "$1/pipe" ]; then rm -rf "$1" 4<>"$1/pipe"; else rm -rf "$1"; fi
 }
 
 # run_as_user LOGIN SCRIPT: runs SCRIPT as that user. Root never writes in a user's directory, because the user could

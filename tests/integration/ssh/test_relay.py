@@ -6,8 +6,8 @@ import asyncio
 import hashlib
 import os
 import random
+import shlex
 import shutil
-import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, field, replace
@@ -32,7 +32,7 @@ from orchestrator.ports import PushSource
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.integration.ssh.waiting import until
-from tests.support.watching import command_lines, paths_below
+from tests.support.watching import command_lines, paths_below, started
 
 pytestmark = pytest.mark.e2e  # the relay writes below /run
 
@@ -141,6 +141,7 @@ async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_pat
         before = {name: site.keys(name) for name in NAMES}
         yield site
     await until(lambda: leftovers(tmp_path) == [])  # disconnected processes take a moment to exit
+    await until(lambda: not transfer_processes(f"/run/orchestrator-{RUN}-"))
     assert {name: site.keys(name) for name in NAMES} == before, "every authorized_keys file is unchanged"
 
 
@@ -272,6 +273,7 @@ async def test_flooding_host_does_not_block_others(
 ) -> None:
     monkeypatch.setattr("orchestrator.adapters.ssh.relay.READY_S", 8.0)
     monkeypatch.setattr(transfer_module, "MAX_TRIES", 2)
+    monkeypatch.setattr(transfer_module, "STALL_TIMEOUT_S", 30.0)
     path = write_sample_file(site.directory / "source", 3_000_000)
     site.hostile["two"] = f"take() {{ {flood}; }}"
     outcomes = await site.bring(site.transfers(), FileSource(path), NAMES[:2])
@@ -343,21 +345,33 @@ async def test_receiver_that_cannot_listen_reports_its_own_reason(site: RelaySit
     assert not any("Permission denied" in note for note in site.notes), site.notes
 
 
+def first_reader_hangs(site: RelaySite, after_bytes: int) -> str:
+    """Return shell code that makes a host's first try stop reading. With 0 bytes, it never opens the pipe."""
+    read = f'exec <"$0"; head -c {after_bytes};' if after_bytes else ""
+    hang = f"""set -- "$1" sh -c {shlex.quote(f"{read} exec sleep 60")} "$3" """
+    hook = f"case $1 in */reader) mkdir {site.directory}/hung 2>/dev/null && {hang};; esac; "
+    return f"record_and_exec={shlex.quote(hook)}$record_and_exec"
+
+
 async def test_slow_host_does_not_delay_others(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
     path = write_sample_file(site.directory / "source", 20_000_000)
     monkeypatch.setattr(chains, "LATE_S", 3.0)
     monkeypatch.setattr(chains, "LATE_FRACTION", 0.0)
-
-    def suspend_reader() -> None:
-        (reader,) = paths_below(site.directory / "two", "reader")
-        os.kill(int(reader.read_text().split()[1]), signal.SIGSTOP)
-
-    source = CountingSource(path, 10_000_000, suspend_reader)
-    outcomes = await site.bring(site.transfers(limit=2_000_000), source)
+    site.hostile["two"] = first_reader_hangs(site, after_bytes=1_000_000)
+    source = CountingSource(path)
+    outcomes = await site.bring(site.transfers(), source)
     assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert site.notes == ["two is slow, and no longer sends to others"]
     assert source.read_bytes == source.size_bytes, "the rest came from a master"
+
+
+async def test_sender_does_not_wait_forever_for_a_pipe_that_nobody_opened(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 3_000_000)
+    site.hostile["two"] = first_reader_hangs(site, after_bytes=0)
+    await site.bring(site.transfers(), FileSource(path))
+    assert all_hosts_have(site, path)
+    await until(lambda: not transfer_processes(f"/run/orchestrator-{run_of('two')}"))
 
 
 async def test_hanging_sender_is_replaced(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -457,7 +471,10 @@ async def test_settle_removes_leftovers_of_crash(site: RelaySite) -> None:
     (run / "relay.1-aaaa-7" / "key").write_text("secret")
     pipes.mkdir()
     os.mkfifo(pipes / "pipe")
-    await site.settle("2-bbbb")
+    with started(["sh", "-c", f"exec cat </dev/null >{pipes}/pipe"]) as sender:
+        await until(lambda: "(sh) S" in Path(f"/proc/{sender.pid}/stat").read_text())  # waits for a reader
+        await site.settle("2-bbbb")
+        await until(lambda: sender.poll() is not None)
     assert keys.read_bytes() == before
     assert not list(run.glob("relay*")) and not pipes.exists()
 
