@@ -114,9 +114,11 @@ class Stragglers:
 
     async def _wait_until_one_is_skipped(self, hosts: Collection[str]) -> None:
         """Watch the hosts, and return as soon as one is skipped because it is unreachable or too slow to start etcd."""
-        overdue_at_s = None
+        overdue_at_s, watched = None, self._active_masters(hosts)
         while True:
             await self.clock.sleep(LATE_POLL_S if self._skips_automatically else LATE_S)
+            if watched & self.hosts:  # the watch on another host can skip these too
+                return
             if await self._skip_unreachable(hosts):
                 return
             if may_continue_with(self.plan, self._started) and (slow := self._active_masters(hosts) - self._started):
