@@ -6,7 +6,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import FrameType
@@ -16,6 +16,7 @@ from orchestrator.errors import InterruptedRunError, NextStep, OrchestratorError
 
 if TYPE_CHECKING:
     from orchestrator.app.runs.execute import CompletedRun
+    from orchestrator.core.model.cost import ResourceCost
     from orchestrator.core.model.document import Document
     from orchestrator.core.model.plan import Plan
 
@@ -104,16 +105,19 @@ def warn(text: str) -> None:
     print(f"warning: {printable(text)}", file=sys.stderr, flush=True)
 
 
-def print_dry_run(plan: Plan, next_step: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
-    """Print a plan, and the command that would execute the plan."""
+def print_dry_run(
+    plan: Plan, next_step: NextStep, inventory: Path, as_json: bool, verbose: int, costs: Sequence[ResourceCost] = ()
+) -> None:
+    """Print a plan, the changes in ``costs`` that it would undo, and the command that would execute the plan."""
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.adapters.screen.reporters import stdout_console
     from orchestrator.core.report.json_output import plan_json
 
     if as_json:
-        print_json(plan_json(plan))
+        print_json(plan_json(plan, costs))
     else:
-        print_plan(stdout_console(), plan, verbose=verbose, next_command=next_step.to_shell(str(inventory)))
+        next_command = next_step.to_shell(str(inventory))
+        print_plan(stdout_console(), plan, verbose=verbose, next_command=next_command, resource_costs=costs)
 
 
 def print_run_result(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:

@@ -129,7 +129,7 @@ def plan(
         if runbook:
             saved_plan.write_runbook(restore_plan, runbook)
         next_step = (
-            suggest_external("orchestrator", "apply", str(out))
+            suggest_external("orchestrator", "apply", str(out), *_identity_options(identity))
             if out
             else _restore_command(restore_plan, source.address, identity)
         )
@@ -200,18 +200,13 @@ def restore(
         ):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
             planned = await make(cluster, source, frozenset(override or ()), inventory)
-            restore_plan = planned.plan
+            restore_plan, costs = planned.plan, planned.rows if diff else ()
             if dry_run:
+                next_step = _restore_command(restore_plan, source.address, identity)
                 with cluster.reporter.suspended():
-                    print_dry_run(
-                        restore_plan,
-                        _restore_command(restore_plan, source.address, identity),
-                        inventory,
-                        as_json,
-                        verbose,
-                    )
+                    print_dry_run(restore_plan, next_step, inventory, as_json, verbose, costs)
                 return
-            await confirm_plan(cluster, restore_plan, confirm, verbose, planned.rows if diff else ())
+            await confirm_plan(cluster, restore_plan, confirm, verbose, costs)
             await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
             completed = await execute.run_plan(
                 cluster,
@@ -291,5 +286,8 @@ def _restore_command(restore_plan: Plan, snapshot: str, identity: Path | None) -
     extra = selection_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
     extra += restore_plan.replay_options
     extra += strategy_options(restore_plan.strategy, restore_plan.tool)
-    extra += ["--identity", str(identity)] if identity else []
-    return suggest_command("restore", *extra)
+    return suggest_command("restore", *extra, *_identity_options(identity))
+
+
+def _identity_options(identity: Path | None) -> list[str]:
+    return ["--identity", str(identity)] if identity else []

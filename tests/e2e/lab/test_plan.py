@@ -107,6 +107,10 @@ def test_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Path
         CHANGED: {object_of(key) for key in now.keys() & then.keys() if now[key] != then[key]},
         DELETED: {object_of(key) for key in then.keys() - now.keys()},
     }
+    dry_run = laptop.run("restore", *arguments, "--dry-run", "--diff", "--json")
+    assert reported_objects(json.loads(dry_run.out)["cost"]["resources"]) == reported_objects(
+        document["cost"]["resources"]
+    )
     assert document["cost"]["one_history"]
     assert document["cost"]["live_keys"] >= len(now)
     assert document["cost"]["returning_volumes"] == ["pv-old (ebs.csi.aws.com vol-0a)"]
