@@ -27,8 +27,8 @@ _MAX_CHARACTERS = 200_000
 The properties and files of an etcd unit have about 2,000 characters.
 """
 _TOKEN = re.compile(r'"((?:[^"\\]|\\.)*)"|(\S+)', re.DOTALL)
-_ESCAPE = re.compile(r"\\([0-7]{3}|x[0-9a-fA-F]{2}|.)", re.DOTALL)
-_ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
+_ESCAPE = re.compile(rb"\\([0-3][0-7]{2}|x[0-9a-fA-F]{2}|.)", re.DOTALL)
+_ESCAPED = {b"a": b"\a", b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
 _VARIABLE = re.compile(r"\$(\$|\{([A-Za-z_][A-Za-z0-9_]*)\})")
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _QUOTED = r"""'[^']*'|"(?:[^"\\]|\\.)*\""""
@@ -98,15 +98,15 @@ def _values(line: str) -> list[str]:
 
 
 def _decode_escapes(text: str) -> str:
-    def character(match: re.Match[str]) -> str:
-        code = match[1]
-        if code[0] in "01234567" and len(code) == 3:
-            return chr(int(code, 8))
-        if code[0] == "x" and len(code) == 3:
-            return chr(int(code[1:], 16))
-        return _ESCAPED.get(code, code)
+    """Decode C escapes. busctl escapes each byte of a UTF-8 character separately (systemd 252, cescape)."""
 
-    return _ESCAPE.sub(character, text)
+    def byte(match: re.Match[bytes]) -> bytes:
+        code = match[1]
+        if len(code) == 1:
+            return _ESCAPED.get(code, code)
+        return bytes([int(code[1:], 16) if code.startswith(b"x") else int(code, 8)])
+
+    return _ESCAPE.sub(byte, text.encode(errors="replace")).decode(errors="replace")
 
 
 def _expand_variables(word: str, environment: Mapping[str, str], expansions: ExpansionBudget) -> list[str]:

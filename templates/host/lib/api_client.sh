@@ -42,7 +42,7 @@ api_request() { # PATH [CURL_OPTION...]: prints the response.
 # may get only a few objects.
 list_by_name() { api_request "$1?fieldSelector=metadata.name%3D$2"; }
 is_tls_error() { # CURL_EXIT_CODE
-    case $1 in 35 | 58 | 59 | 60 | 77) return 0 ;; esac # TLS handshake, certificate and CA errors; see curl(1)
+    case $1 in 35 | 51 | 58 | 59 | 60 | 77) return 0 ;; esac # TLS handshake, certificate and CA errors; see curl(1)
     return 1
 }
 log_in() { # PRIVATE: succeeds if api_request can be used. The client's key stays below PRIVATE until the script exits.

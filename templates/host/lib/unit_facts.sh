@@ -35,7 +35,8 @@ $(cat "$file")"
 etcd_unit_facts() {
     unit_facts etcd "$etcd_unit"
     [ -n "$unit_settings" ] || return 0
-    config=$(echo "$unit_settings" | grep -ohE 'config-file("? "|[= ])/[^" ]*|ETCD_CONFIG_FILE="?/[^" ]*' | head -n 1)
+    config=$(echo "$unit_settings" | grep -v '^[[:space:]]*[#;]' |
+        grep -ohE 'config-file("? "|[= ])/[^" ]*|ETCD_CONFIG_FILE="?/[^" ]*' | head -n 1)
     config=${config#"${config%%/*}"} # Drop everything before the path.
     if [ -f "$config" ]; then
         echo "$config" | fact config_path

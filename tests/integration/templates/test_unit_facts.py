@@ -10,10 +10,12 @@ from orchestrator.distros import KUBEADM
 from tests.integration.templates.host import FakeHost
 from tests.unit.distros.kubespray_host import ENV, WRAPPER, unit
 
+BINARY = "\x7fELF\x02\x01"
 
-@pytest.mark.parametrize("text", [WRAPPER, "\x7fELF\x02\x01"], ids=["script", "binary"])
-def test_unit_may_run_wrapper_script_or_binary(host: FakeHost, text: str) -> None:
-    (host.root / "etcd.env").write_text(ENV)
+
+def read_host(host: FakeHost, text: str, environment: str):
+    """Return the facts of a host whose etcd unit runs a file with this text, and has this environment file."""
+    (host.root / "etcd.env").write_text(environment)
     (host.root / "etcd").write_text(text.replace("/etc/etcd.env", f"{host.root}/etcd.env"))
     properties = unit(f"{host.root}/etcd").replace("/etc/etcd.env", f"{host.root}/etcd.env")
     host.program("busctl", f"case $1 in call) echo 'o \"/unit\"' ;; *) cat <<'EOF'\n{properties}\nEOF\nesac")
@@ -27,7 +29,19 @@ esac""",
     paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
     declared = Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
     query = KUBEADM.host_query(declared)
-    facts = KUBEADM.read_host(declared, host.facts(query.file, **query.values), 0.0)
+    return KUBEADM.read_host(declared, host.facts(query.file, **query.values), 0.0)
+
+
+def test_commented_out_configuration_file_is_ignored(host: FakeHost) -> None:
+    (host.root / "new.yml").write_text("name: new\ndata-dir: /srv/new\n")
+    facts = read_host(host, BINARY, f"# ETCD_CONFIG_FILE=/etc/old.yml\nETCD_CONFIG_FILE={host.root}/new.yml\n")
+    assert facts.faults == ()
+    assert facts.member.config.data == "/srv/new"
+
+
+@pytest.mark.parametrize("text", [WRAPPER, BINARY], ids=["script", "binary"])
+def test_unit_may_run_wrapper_script_or_binary(host: FakeHost, text: str) -> None:
+    facts = read_host(host, text, ENV)
     assert facts.faults == ()
     etcd = facts.member.config
     assert etcd is not None

@@ -175,6 +175,11 @@ def test_command_line_variables_are_expanded() -> None:
     assert service.argv == ("/usr/bin/etcd", "--a", "b c", "--x=a b", "", "--y=$ONE", "$ONE")
 
 
+def test_escaped_bytes_are_decoded_as_utf8() -> None:
+    unit = busctl_output("/usr/bin/etcd", environment=r'as 1 "ETCD_DATA_DIR=/srv/donn\303\251es\t\"x\""')
+    assert parse_service(unit, []).environment == {"ETCD_DATA_DIR": '/srv/données\t"x"'}
+
+
 # --- API servers on hosts of their own ---------------------------------------------------------------------
 
 
