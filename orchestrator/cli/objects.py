@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 commands = typer.Typer()
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Only the object with this name.")]
-AllNamespaces = Annotated[bool, typer.Option("-A", "--all-namespaces", help="All namespaces; the default without -n.")]
+AllNamespaces = Annotated[bool, typer.Option("-A", "--all-namespaces", help="Objects of all namespaces.")]
 OUTPUT_FORMATS = ("yaml", "json", "raw")
 
 
@@ -142,7 +142,7 @@ def get(
 def _join_kind_and_name(kind: str, name: str) -> str:
     """Turn kubectl's `KIND NAME` into `KIND/NAME`. Raises UsageError."""
     if name and "/" in kind:
-        raise UsageError(f"two names are given: {kind} and {name}")
+        raise UsageError(f"{kind} already names an object: remove {name}, or use only the kind")
     return f"{kind}/{name}" if name else kind
 
 
@@ -184,7 +184,7 @@ def _print_objects(objects: list[SnapshotObject], output_format: str) -> None:
         print(json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False), flush=True)
     for entry in readable:
         if paths := ", ".join(field.path for field in entry.unknown):
-            warn(f"{entry.key.resource} {entry.key.full_name}: unknown fields, only as comments in YAML: {paths}")
+            warn(f"{entry.key.resource} {entry.key.full_name}: unknown fields appear only as YAML comments: {paths}")
     if faults := [f"{entry.key.resource} {entry.key.full_name}: {entry.fault}" for entry in objects if entry.fault]:
         raise RefusedError(one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults)))
 

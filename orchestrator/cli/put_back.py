@@ -1,4 +1,4 @@
-"""The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
+"""The `put-back` command, which restores the masters' files from a `backup --with-secrets` archive."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ commands = typer.Typer()
 def put_back(
     inventory: options.Inventory,
     archive: Annotated[
-        str, typer.Option("--from", metavar=options.LOCATION, help="Archive of `backup --with-secrets`.")
+        str, typer.Option("--from", metavar=options.LOCATION, help="Archive made by `backup --with-secrets`.")
     ],
     identity: options.Identity = None,
     dry_run: options.DryRun = False,
@@ -31,7 +31,7 @@ def put_back(
 ) -> None:
     """Restore the masters' certificates and keys from an archive.
 
-    Also restores their configuration files. Shows which files differ first, and does not start or stop any service.
+    Also restores their configuration files. First shows which files differ. Does not start or stop any service.
 
     Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
     """

@@ -34,7 +34,7 @@ def check(
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
     compare_data: Annotated[
-        bool, typer.Option("--compare-data", help="Hash large databases too; blocks writes.")
+        bool, typer.Option("--compare-data", help="Compare even large databases; pauses etcd's writes.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -97,7 +97,7 @@ def plan(
     diff: options.Diff = False,
     summary: Annotated[bool, typer.Option("--summary", help="Show the phases without their steps.")] = False,
     detailed_exitcode: Annotated[
-        bool, typer.Option("--detailed-exitcode", help="Exit 2 instead of 0: a plan always has changes.")
+        bool, typer.Option("--detailed-exitcode", help="Exit 2 on success, as Terraform does for changes.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -114,9 +114,11 @@ def plan(
 
     async def work() -> None:
         if runbook and at:
-            raise UsageError("--runbook needs a file: make one with `snapshot replay`, and name it without --at")
+            raise UsageError(
+                "--runbook does not work with --at: write a snapshot with `snapshot replay`, and plan from that file"
+            )
         connection = connect(inventory, quiet=quiet, without=without, gone=gone)
-        request = _confirmed_replay(at, wal, etcd, override)
+        request = _restore_replay_request(at, wal, etcd, override)
         async with connect_at(options.required_snapshot("plan", snapshot, place), request, connection) as (
             cluster,
             source,
@@ -184,7 +186,7 @@ def restore(
 ) -> None:
     """Restore every master from one snapshot.
 
-    Shows the plan, asks you to confirm it, runs it and proves the result.
+    Shows the plan, asks you to confirm it, runs it and verifies the restored data.
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
@@ -193,7 +195,7 @@ def restore(
 
     async def work() -> None:
         connection = connect(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        request = _confirmed_replay(at, wal, etcd, override)
+        request = _restore_replay_request(at, wal, etcd, override)
         async with connect_at(options.required_snapshot("restore", snapshot, place), request, connection) as (
             cluster,
             source,
@@ -266,10 +268,10 @@ def apply(
     run_command(work, inventory_path)
 
 
-def _confirmed_replay(
+def _restore_replay_request(
     at: str, wal: list[Path] | None, etcd: Path | None, overrides: list[str] | None
 ) -> ReplayRequest | None:
-    """Return the replay that `--at` asks for. Its result replaces the cluster, so a real etcd must confirm it."""
+    """Return the request for `--at`. The snapshot will replace the cluster's data, so a real etcd must check it."""
     if not (request := replay_request(at, wal, overrides=overrides)):
         return None
     from dataclasses import replace

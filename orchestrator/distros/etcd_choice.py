@@ -14,8 +14,7 @@ from orchestrator.core.model.finding import Finding, block, warn
 def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod], list[Finding]]:
     """Return the pods, and the findings about which of them is the cluster's etcd.
 
-    In the result, the ``part`` of any second etcd is None, so a restore does not treat that pod as part of the control
-    plane.
+    A second etcd is returned as a pod that is no control-plane component, so a restore leaves it alone.
     """
     etcds = [pod for pod in pods if pod.part is ControlPlaneComponent.ETCD]
     others = _other_etcds(
@@ -40,7 +39,7 @@ def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tup
     unused = [pod for pod in etcds if pod.client_ports and pod not in chosen]
     others = unused if chosen else [pod for pod in unused if pod.client_ports & overrides]
     declared = [pod for pod in etcds if pod.data == host.paths.data and pod not in others]
-    if declared:  # the inventory names this pod's data; another pod on its ports is a duplicate, not a second etcd
+    if declared:  # `paths.data` identifies the main etcd, so any etcd on other ports is a second one
         others += [pod for pod in etcds if pod not in others and not pod.client_ports & declared[0].client_ports]
     return [pod for pod in others if pod not in declared]
 

@@ -25,7 +25,7 @@ from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.manifest import read_member
 
 FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 class KublrEtcd:

@@ -101,7 +101,7 @@ def _data_paths(
     pod: Pod, container: Container, settings: Mapping[str, str], path: str, volume: str | None
 ) -> tuple[str, str]:
     """Return the paths of the data volume and of the member directory on the host. Raises ManifestError."""
-    if volume and volume not in pod.volumes:  # vendor's page, "Addendum: locating etcd data volume"
+    if volume and volume not in pod.volumes:  # Kublr's page on etcd, "Addendum: locating etcd data volume"
         raise ManifestError(f"{path}: no volume named `{volume}` with a `hostPath.path` in `spec.volumes`")
     if volume and "data-dir" not in settings:  # a script may choose the directory when the pod starts
         return pod.volumes[volume], f"{pod.volumes[volume]}/member"
@@ -117,7 +117,7 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
     settings = container.effective_settings(files, path)
     for name in USED_ETCD_SETTINGS:
         if re.search(r"\$[\w({]", settings.get(name, "")):
-            explanation = "set by `valueFrom` or by a script: write the value itself there"
+            explanation = "set by `valueFrom` or by a script: write the literal value into the manifest"
             raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
     return settings
 

@@ -27,7 +27,7 @@ from orchestrator.engine.host_file import read_newest_attempt_name
 from orchestrator.ports import Clock, HostReadError, Remote
 
 _NOT_RUN_EXIT_CODE = 125
-"""The exit status that is recorded for a hook that was never started. `env` uses it for its own failures too."""
+"""The exit status that is recorded for a hook that was never started. The value follows the convention of env(1)."""
 _MAX_TRIES = 3
 
 RunLocalHook = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
@@ -101,9 +101,10 @@ class HookRunner:
                 *(self._read_newest_attempt(host) for host in self.plan.inventory.masters)
             )
             for host, attempt in zip(self.plan.masters, newest_attempts, strict=True):
+                if not attempt:
+                    return ActionOutcome(ActionResult.LOST, detail=f"{host}: cannot read which attempt is the newest")
                 if attempt != self.attempt:
-                    result = ActionResult.FENCED if attempt else ActionResult.LOST
-                    return ActionOutcome(result, detail=f"{host}: attempt {attempt or 'unknown'} is the newest there")
+                    return ActionOutcome(ActionResult.FENCED, detail=f"{host}: attempt {attempt} has taken over")
             if self.clock.time() - queried_at_s < FENCE_QUERY_S:
                 return ActionOutcome(ActionResult.DONE, 0)
         return ActionOutcome(

@@ -167,7 +167,7 @@ async def _gather_facts(
 
 
 FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float:

@@ -1,7 +1,7 @@
 """Continue a restore without the masters that do not keep up with the others.
 
-A master that is skipped is called late, and a later `resume` restores it. `core.plans.late` decides when skipping is
-safe.
+Such a master is *late*: the run skips it, and stays open until `resume` has restored it. `core.plans.late` decides in
+which phases that is safe.
 """
 
 from __future__ import annotations
@@ -68,7 +68,10 @@ class Stragglers:
     async def run_or_skip(
         self, phase: Phase, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepResult]]]
     ) -> Sequence[StepResult]:
-        """Call ``run`` to execute one host's steps, and return their results. A skipped host has no results."""
+        """Call ``run`` to execute one host's steps, and return their results.
+
+        If the policy allows it, a master that fails or stops responding is skipped. A skipped master has no results.
+        """
         hosts = frozenset(step.host for step in steps)
         if not hosts.isdisjoint(self.hosts):
             return ()
@@ -189,6 +192,6 @@ class Stragglers:
         if self.hosts:
             names = join_names(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
-            # `resume` reads the plan from the masters, and the late master may have an older version that excludes no
-            # host. The suggested command therefore repeats the --without options.
+            # `resume` reads the plan from the masters. The late master's copy may predate a --without option, so the
+            # suggested command repeats those options.
             raise HaltedError(text, suggest_resume(self.plan.run, *without_options(self.plan)))

@@ -155,12 +155,12 @@ def read_snapshot(
     buffer: memoryview,
     *consumers: live.KeyConsumer,
     allow_unhashed: bool = False,
-    hashed_by: Callable[[], FileDigest] | None = None,
+    get_digest: Callable[[], FileDigest] | None = None,
 ) -> ParsedSnapshot:
     """Verify the file, read it, and pass every live key to the consumers.
 
     ``buffer`` should be a read-only ``mmap``; only keys and metadata are copied out of it. A caller that hashes the
-    file in parallel passes ``hashed_by``, which is called after parsing and returns the digest.
+    file in parallel passes ``get_digest``, which is called after parsing and returns the digest.
 
     Raises ``SnapshotError``, in which case the consumers' results must be discarded.
     """
@@ -171,7 +171,7 @@ def read_snapshot(
         result = SnapshotError(SnapshotFault.CORRUPT, f"the file is corrupt: {error}")
     except SnapshotError as error:
         result = error
-    file = hashed_by() if hashed_by else hash_file(buffer)
+    file = get_digest() if get_digest else hash_file(buffer)
     if file.hashed and not file.intact:
         raise SnapshotError(SnapshotFault.ALTERED, "the file was altered: it does not match the sha256 at its end")
     if not file.hashed and not allow_unhashed:

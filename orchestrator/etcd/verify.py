@@ -1,4 +1,4 @@
-"""Verify a snapshot file, and report every fault with its position.
+"""Verify a snapshot file, count its faults, and report where the first ones are.
 
 `read_snapshot` refuses a file at the first fault. This module reads every reachable page, records and skips damage,
 and counts what is still readable. An operator with no other backup to fall back on needs that information.
@@ -35,7 +35,8 @@ class Verification(BaseModel):
     """The result of verifying a snapshot.
 
     Attributes:
-        pages: The number of pages in the database. Without a valid meta page it is 0, and ``page_size_bytes`` is None.
+        pages: The number of pages in the database, or 0 if there is no valid meta page.
+        page_size_bytes: The size of a page, or None if there is no valid meta page.
         pages_read: The number of pages that are reachable from the root. The others are free or lost.
         damages: Descriptions of the first faults; ``damage_count`` counts all of them.
         readable_entries: The number of key revisions that can be read.
@@ -90,9 +91,9 @@ class _Walk:
     """One pass over all pages.
 
     Attributes:
-        valid_keys: The keyspace, if `_read_strictly` has already read all its entries without error; otherwise None. If
-            it is set, this pass checks only the B+tree pages that hold the entries.
-        hashed_bytes: The offset from which this pass counts its progress: the bytes reported while the file was hashed.
+        valid_keys: The keyspace, or None if `_read_strictly` could not read it without error. If it is set,
+            this pass checks only the B+tree pages that hold the entries.
+        hashed_bytes: The progress that the hashing pass has already reported. This pass adds to it.
         entered: One byte per page, set once the page has been visited.
         entries: The number of readable key revisions so far.
         revision: The newest of those revisions.
@@ -124,7 +125,7 @@ class _Walk:
         return buckets
 
     def read(self, bucket: Bucket) -> None:
-        """Read every leaf of one bucket, and every revision in the bucket ``key``."""
+        """Read every leaf of a bucket. If it is etcd's `key` bucket, also decode the revisions."""
         last, valid_keys = b"", self.valid_keys if bucket.name == keyspace.BUCKET else None
         for page, low, high in self.leaves(bucket):
             if valid_keys and page.elements:
@@ -189,19 +190,19 @@ class _Walk:
 
 
 def verify(
-    buffer: memoryview, report: keyspace.ReportBytes | None = None, hashed_by: Callable[[], FileDigest] | None = None
+    buffer: memoryview, report: keyspace.ReportBytes | None = None, get_digest: Callable[[], FileDigest] | None = None
 ) -> Verification:
     """Hash the file and check every page. This never raises an error, whatever the file contains.
 
     ``buffer`` should be a read-only ``mmap``. ``report`` receives the number of bytes read so far. That number
     approaches twice the file's size, because one pass hashes the file and a second pass checks its pages.
 
-    A caller that hashes the file in parallel passes ``hashed_by``, which returns the digest. That caller must report
+    A caller that hashes the file in parallel passes ``get_digest``, which returns the digest. That caller must report
     the progress of the hashing pass itself.
     """
     progress, damages, body = _ProgressThrottle(report), _Damages(), buffer[: body_bytes(len(buffer))]
     strict = _read_strictly(body)
-    file = hashed_by() if hashed_by else hash_file(buffer, progress)
+    file = get_digest() if get_digest else hash_file(buffer, progress)
     try:
         check_size(buffer)
     except SnapshotError as error:

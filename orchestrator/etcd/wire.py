@@ -30,7 +30,7 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
     """
     position, size = 0, len(message)
     while position < size:
-        # A replay decodes millions of fields, so the usual short numbers are read without a call.
+        # A WAL has millions of fields, so short varints are decoded inline instead of by calling `varint`.
         if (tag := message[position]) < 0x80:
             position += 1
         else:
@@ -69,7 +69,7 @@ def varint(message: memoryview, position: int) -> tuple[int, int]:
 
 
 def nested(message: memoryview, number: int) -> memoryview:
-    """Return the last length-delimited field with this number; empty if there is none."""
+    """Return the last nested message, string or bytes field with this number; empty if there is none."""
     last = memoryview(b"")
     for field, value in fields(message):
         if field == number and isinstance(value, memoryview):
@@ -97,7 +97,10 @@ def signed(value: int) -> int:
 
 
 def timestamp(message: memoryview, *, whole_seconds: bool = False) -> datetime:
-    """Read a Timestamp (1: seconds since 1970, 2: nanoseconds) to the microsecond. Raises ``OverflowError``."""
+    """Read a Timestamp (1: seconds since 1970, 2: nanoseconds) to the microsecond.
+
+    With ``whole_seconds``, the nanoseconds are ignored. Raises ``OverflowError`` or ``WireError``.
+    """
     nanos = 0 if whole_seconds else integer(message, 2)
     return _EPOCH + timedelta(seconds=integer(message, 1), microseconds=nanos // 1000)
 

@@ -21,7 +21,10 @@ def is_being_deleted(value: bytes) -> bool:
 
 
 def without_deletion_mark(value: bytes) -> bytes:
-    """Return a stored object as it was before its deletion began. ``value`` must satisfy ``is_being_deleted``."""
+    """Return a stored object without its deletion timestamp and grace period. CBOR is returned as JSON.
+
+    ``value`` must satisfy ``is_being_deleted``.
+    """
     stored = open_object(value)
     if isinstance(stored, dict):
         for mark in (_DELETION_TIMESTAMP, _GRACE_PERIOD):

@@ -1,8 +1,8 @@
-r"""Read single fields of a stored Kubernetes object, in Protocol Buffers or JSON.
+r"""Read single fields of a stored Kubernetes object, in Protocol Buffers, JSON or CBOR.
 
 The API server stores a built-in kind as ``k8s\0`` followed by an envelope (runtime.Unknown), which names the kind and
-contains the object. Custom resources are JSON or CBOR, and with `--storage-media-type=application/json` all objects are
-JSON. Values that are encrypted at rest start with ``k8s:enc:``.
+contains the object. Custom resources are JSON or CBOR. With `--storage-media-type=application/json`, built-in kinds are
+JSON too. Values that are encrypted at rest start with ``k8s:enc:``.
 
 A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
 Malformed bytes raise ``ObjectError``.

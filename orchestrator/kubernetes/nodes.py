@@ -29,16 +29,13 @@ from orchestrator.kubernetes.fields import (
     open_object,
 )
 
-NODES = "/registry/minions/"  # a Node's key is this prefix followed by its name
-NODE_LEASES = "/registry/leases/kube-node-lease/"  # the key of a Node's Lease is this prefix followed by its name
-
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 """The labels that mark a Node with an API server. The second label was used until Kubernetes 1.23."""
 _CLUSTER_API = ("cluster.x-k8s.io/cluster-namespace", "cluster.x-k8s.io/cluster-name")
 """Annotations that Cluster API's Machine controller puts on a Node."""
 _ANNOTATIONS, _KEY, _VALUE = Field(12, "annotations"), Field(1, "key"), Field(2, "value")
 _LABELS, _HOLDER, _RENEW_TIME = Field(11, "labels"), Field(1, "holderIdentity"), Field(4, "renewTime")
-_CONDITIONS, _ADDRESSES = Field(4, "conditions"), Field(5, "addresses")  # each has a type and a value
+_CONDITIONS, _ADDRESSES = Field(4, "conditions"), Field(5, "addresses")  # lists, whose entries have these fields:
 _TYPE, _CONDITION, _ADDRESS = Field(1, "type"), Field(2, "status"), Field(2, "address")
 
 
@@ -153,7 +150,7 @@ class NodesReader:
         self.nodes: list[Node] = []
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        """Keep the object if it is a Node."""
+        """Collect the Node in ``pair``, an encoded KeyValue message of etcd. Any other object is ignored."""
         if b"/minions/" in user_key:
             with suppress(ObjectError):  # a custom resource named `minions`, or an encrypted Node
                 self.nodes.append(read_node(read_value(pair)))

@@ -46,7 +46,7 @@ class EncryptionKeys:
     """The available decryption keys.
 
     Attributes:
-        source: Where the keys come from. If there are no keys, it says why instead. Error messages quote this text.
+        source: Where the keys come from. Without keys, it is the reason or the remedy. Error messages quote it.
     """
 
     keys: tuple[EncryptionKey, ...] = ()
@@ -63,7 +63,7 @@ class EncryptionKeys:
         provider, name = encryption
         if provider == "kms":
             raise DecryptionError(
-                f"the object is encrypted at rest by the KMS provider {name}, which keeps its key: restore the "
+                f"the object is encrypted at rest by the KMS provider {name}, which alone has the key: restore the "
                 "snapshot into a spare cluster whose API server reaches that provider, and read the object there"
             )
         candidates = [key for key in self.keys if value.startswith(key.prefix)]
@@ -73,7 +73,8 @@ class EncryptionKeys:
                 return plaintext
         reason = self.source
         if self.keys:
-            reason = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
+            found = "a key of that name, but it does not decrypt the object" if candidates else "no such key"
+            reason = f"{self.source} has {found}"
             reason += "; pass the configuration from the time of the snapshot with --encryption-config"
         raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {reason}")
 
@@ -96,7 +97,7 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
         )
     except (yaml.YAMLError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
         raise UsageError(
-            f"{source} is not an EncryptionConfiguration: name the API server's --encryption-provider-config"
+            f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
         ) from None
     return EncryptionKeys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
 

@@ -30,9 +30,13 @@ if TYPE_CHECKING:
     from orchestrator.core.transfer.relay import Relay
 
 MAX_CONCURRENT_LOGINS = 16
-"""The number of login slots. A hardware token signs about three logins a second, and a login times out after 10 s."""
+"""The number of login slots.
 
-SLOT_S = CONNECT_S / 2
+An SSH key on a hardware token signs about three logins a second. With many more slots, logins would reach their 10 s
+timeout while they wait for the token.
+"""
+
+MAX_LOGIN_SLOT_S = CONNECT_S / 2
 """How long one login may occupy a login slot.
 
 A slower login continues without a slot, because it is only waiting for the host and uses neither the CPU nor the token.
@@ -117,10 +121,10 @@ class ConnectionPool:
         finally:
             threads.shutdown(wait=False, cancel_futures=True)
 
-    def host_key(self, name: str) -> str:
+    def fingerprint(self, name: str) -> str:
         """Return the fingerprint of the key that the host presented.
 
-        The result is set only if the key is trusted, or if no key is known for this host yet. Otherwise it is empty.
+        Return an empty string if the key contradicts the one that is known for this host.
         """
         return self._host_connection(name).host_key
 
@@ -167,7 +171,7 @@ class ConnectionPool:
             await self._log_in(connection)
             if host.name not in self._remotes:
                 await shell.detect_sudo(host.sudo)
-                if host.role is not Role.WORKER:  # hosts other than workers are queried more than once
+                if host.role is not Role.WORKER:  # open shells pay off only for repeated queries
                     shell.keep_shells_ready()
                 self._remotes[host.name] = SshRemote(host, shell, self._templates)
         except SshError as error:
@@ -179,7 +183,7 @@ class ConnectionPool:
         async with self._login_slots:
             opening = asyncio.create_task(connection.open())
             try:
-                await asyncio.wait((opening,), timeout=SLOT_S)
+                await asyncio.wait((opening,), timeout=MAX_LOGIN_SLOT_S)
             except asyncio.CancelledError:
                 opening.cancel()
                 raise

@@ -40,7 +40,7 @@ def open_snapshot(
     hash_thread = _HashThread(buffer, progress)
     hash_thread.start()
     try:
-        return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, hashed_by=hash_thread.result)
+        return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, get_digest=hash_thread.result)
     except SnapshotError as error:
         raise SnapshotError(error.fault, f"snapshot {path}: {error.message}; {error.remedy}") from error
     finally:

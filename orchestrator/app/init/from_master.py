@@ -136,9 +136,9 @@ async def _connect(draft: Draft, confirm: ConfirmHostKeys, reporter: Reporter) -
     """
     async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
         new_keys = {
-            host: cluster.host_key(host)
+            host: cluster.fingerprint(host)
             for host, output in cluster.connections.failures.items()
-            if output.failure is Failure.HOST_KEY and cluster.host_key(host)
+            if output.failure is Failure.HOST_KEY and cluster.fingerprint(host)
         }
         addresses = {host.name: host.address for host in cluster.inventory.hosts}
         if not new_keys or not await confirm({f"{host} ({addresses[host]})": key for host, key in new_keys.items()}):

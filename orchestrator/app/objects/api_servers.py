@@ -26,12 +26,12 @@ class HostApiClient:
     """A client for the API server on one host. The host sends the requests itself, with its own credentials.
 
     Attributes:
-        door: The port, addresses and kubeconfig with which the host reaches its own API server.
+        access: The port, addresses and kubeconfig with which the host reaches its own API server.
     """
 
     cluster: Cluster
     host: str
-    door: ApiAccess
+    access: ApiAccess
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests and return the responses in order. Raises UnreachableError."""
@@ -44,8 +44,11 @@ class HostApiClient:
         return tuple(responses)
 
     async def send_batch(self, requests: Sequence[ApiRequest]) -> ResponseBatch:
-        """Send a batch of requests in one SSH call. If the output is too large, send each half separately."""
-        output = await self.cluster.query(self.host, api_request_script(self.door, requests))
+        """Send a batch of requests in one SSH call. If the call fails, the result has the reason instead of responses.
+
+        If the output is too large, each half goes through ``send_requests``, which raises UnreachableError.
+        """
+        output = await self.cluster.query(self.host, api_request_script(self.access, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
             return ResponseBatch(
                 (*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:]))

@@ -1,11 +1,10 @@
 """The `rehearse --on HOST` command: restore a snapshot into a temporary etcd on a host, and verify what it serves.
 
-A run is one operation, such as a restore. An attempt is one process that works on a run. A host keeps one directory for
-each run, and lets only the newest attempt use that directory. All rehearsals on a host count as attempts of the same
-run. Each rehearsal therefore locks out the earlier ones, and deletes their leftovers.
+All rehearsals on a host share one run id, and so one directory. A host lets only the newest process (attempt) use a
+run's directory, so each rehearsal locks out the earlier ones and deletes their leftovers.
 
-Once a rehearsal has started, it does not depend on the laptop: it ends within its time limit and deletes the uploaded
-files.
+After the upload, a rehearsal does not depend on this process: the host ends it within its time limit and deletes the
+uploaded files.
 """
 
 from __future__ import annotations
@@ -169,7 +168,7 @@ class _RemoteWorkdir:
 
     def _require_success(self, outcome: ActionOutcome) -> None:
         if outcome.result is ActionResult.FAILED:
-            raise RefusedError(f"no rehearsal on {self._remote.name}: {outcome.last_line}")
+            raise RefusedError(f"cannot rehearse on {self._remote.name}: {outcome.last_line}")
         if outcome.result is not ActionResult.DONE:
             raise OrchestratorError(
                 f"the rehearsal on {self._remote.name} was cut off: {outcome.last_line}", suggest_retry()
@@ -217,6 +216,6 @@ async def _start_attempt(remote: Remote) -> str:
         raise LockedError(f"{remote.name} is busy with {result.busy_with}: wait until that has ended", suggest_retry())
     if not result.ok:
         raise OrchestratorError(
-            f"no rehearsal on {remote.name}: {result.detail or 'another one has started'}", suggest_retry()
+            f"cannot rehearse on {remote.name}: {result.detail or 'another one has started'}", suggest_retry()
         )
     return attempt

@@ -15,7 +15,7 @@ from orchestrator.core.replay.sources import WalSource, parse_wal_listing
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 
 FACTS = {"observe/wal_and_transfer.sh": "transfer"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:

@@ -62,7 +62,7 @@ def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterF
     if _comparable_inventory(plan) != _comparable_inventory(plan.model_copy(update={"inventory": cluster.inventory})):
         changes.append("the inventory changed")
     for name, key in plan.host_keys.items():
-        if name in cluster.remotes and cluster.host_key(name) != key:
+        if name in cluster.remotes and cluster.fingerprint(name) != key:
             changes.append(f"{name}: another host key")
     planned_by_host = {current.host: current for current in plan.facts}
     for current in current_facts:

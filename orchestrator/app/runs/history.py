@@ -304,7 +304,7 @@ FACTS = {
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/run.sh": "acts now plan_sha256 run times undone",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:

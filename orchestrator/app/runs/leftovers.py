@@ -18,7 +18,7 @@ from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
 FACTS = {"observe/leftovers.sh": "kept made missing released"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, RunLeftovers]:

@@ -45,7 +45,7 @@ class Cluster:
         connections: The open connections, and the failure of each host that could not be reached.
         reporter: Shows progress to the operator.
         stop: Whether the operator has asked the command to stop.
-        host_key: Returns the fingerprint of a host's SSH key.
+        fingerprint: Returns the fingerprint of a host's SSH key.
         public_key: Returns a host's public SSH key.
         ssh_port: Returns a host's SSH port.
         create_distributor: Creates the adapter for master-to-master transfers, given the links and a rate limit.
@@ -63,7 +63,7 @@ class Cluster:
     clock: SystemClock
     reporter: Reporter
     stop: StopState = field(default_factory=StopState)
-    host_key: Callable[[str], str] = lambda _: ""
+    fingerprint: Callable[[str], str] = lambda _: ""
     public_key: Callable[[str], str] = lambda _: ""
     ssh_port: Callable[[str], int] = lambda _: 0
     create_distributor: Callable[[Relay, float], FileDistributor] | None = None
@@ -171,7 +171,7 @@ async def open_cluster(
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
-                host_key=pool.host_key,
+                fingerprint=pool.fingerprint,
                 public_key=pool.public_key,
                 ssh_port=pool.port,
                 create_distributor=pool.make_distributor,

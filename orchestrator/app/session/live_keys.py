@@ -21,8 +21,8 @@ async def read_live_keys(
 ) -> tuple[int, int]:
     """Call ``add`` with every key and its modification revision, all read at one revision of the store.
 
-    Return that revision and the number of keys. ``verb`` starts the progress line, as in "counting the 12 live keys of
-    HOST". Raises ResponseError if the member or its host does not respond.
+    Return that revision and the number of keys. ``verb`` is the first word of the progress line, such as
+    "counting". Raises ResponseError if the member or its host does not respond.
     """
     page = await _read_page(cluster, member, FIRST_KEY, 0)
     revision, total, done = page.revision, page.remaining_count, 0
@@ -59,4 +59,4 @@ async def read_live_nodes(cluster: Cluster, member: HostFacts) -> tuple[Node, ..
         if not after:
             return tuple(nodes)
         cluster.reporter.note(f"read {pluralize(len(nodes), 'Node')}")
-    raise ResponseError(f"it lists more than {MAX_NODES:,}")
+    raise ResponseError(f"there are more than {MAX_NODES:,} Nodes")

@@ -58,7 +58,7 @@ def assemble_plan(
         tool_build=build_id(),
         inventory=cluster.inventory,
         facts=binding_facts(cluster.inventory, facts_by_host),
-        host_keys={name: cluster.host_key(name) for name in cluster.remotes},
+        host_keys={name: cluster.fingerprint(name) for name in cluster.remotes},
         estimate=estimate,
         files=scripts_used_by(phases, cluster.scripts),
         phases=phases,

@@ -114,7 +114,7 @@ FACTS = {
     "lib/archiver_facts.sh": "wal_archivers",
     "observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def read_schedule(host: str, output: str) -> MasterSchedule:

@@ -12,7 +12,7 @@ FACTS = {
     "lib/kubelet_facts.sh": "kubelet_certificate kubelet_endpoint kubelet_name kubelet_subject",
     "lib/node_facts.sh": "pods_ran_on pods_run_on",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 DOCKER = "docker"
 CRI_RUNTIMES = ("containerd", "crio", "cri-o")

@@ -44,7 +44,7 @@ FACTS = {
     " database_unused etcd_version etcdctl member_links members_on_disk missing_certificates mounts_within owner"
     " parent_device real_paths refusal sudo_logs tools versions wal_disk",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Restricts unit names to safe characters, because they appear in commands that the operator runs."""
 _OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)

@@ -28,7 +28,7 @@ FACTS = {
     "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
     " client_status kube_system peer_hashkv peer_members peer_version shared_files",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 

@@ -70,7 +70,7 @@ def components_using(path: str, pods: Iterable[StaticPod]) -> str:
 
 
 FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _MAX_REQUIREMENTS = 1000
 """Limits the number of findings that a host can cause. A real control plane has about 50 requirements."""
 

@@ -14,8 +14,10 @@ from enum import StrEnum
 from orchestrator.core.model.proof import Proof
 
 MAX_OUTPUT_BYTES = 8 << 20
-"""The maximum size of a command's output. `parse_limit.py` also limits the cost of parsing it. For comparison, a page
-of keys, or the addresses of 10,000 Services, takes 2 MB."""
+"""The maximum size of a command's output. The addresses of 10,000 Services, a large response, take 2 MB.
+
+`parse_limit.py` separately limits the cost of parsing the output.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +117,7 @@ class ActionOutcome:
 
 
 class ActionState(StrEnum):
-    """The state of one attempt at a step, according to the step's markers."""
+    """The state of one execution of a step, according to the step's markers."""
 
     WAITING = "waiting"  # submitted to the host, but not yet started
     RUNNING = "running"
@@ -125,10 +127,10 @@ class ActionState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ActionRecord:
-    """One attempt at one step, read from the markers on its host.
+    """One execution of a step, read from the markers on its host.
 
-    ``step`` is the step's name, and ``attempt`` is the attempt's number. ``exit_code`` is None until the step has
-    ended.
+    ``step`` is the step's name, and ``attempt`` is the number of the attempt that executed it. ``exit_code`` is None
+    until the step has ended.
     """
 
     step: str
@@ -177,15 +179,15 @@ class ProbeVerdict:
     Attributes:
         reasons: Why the answer is not yes, by host.
         proof: The verified hashes, if the probe has verified etcd members.
-        late_reason: In a verdict on one member, why its hash at the snapshot's revision is unavailable. Such a member
-            can be verified only by comparison with the other members.
+        no_hash_reason: Set if the verdict is about one member that cannot report its hash at the snapshot's revision.
+            Such a member can be verified only by comparison with the other members.
         slow: The hosts that are reachable but did not respond in time.
     """
 
     answer: ProbeAnswer
     reasons: dict[str, str] = field(default_factory=dict)
     proof: Proof | None = None
-    late_reason: str = ""
+    no_hash_reason: str = ""
     slow: tuple[str, ...] = ()
 
     @property

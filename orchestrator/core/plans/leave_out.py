@@ -1,11 +1,13 @@
 """Removal of lost masters from a plan, so that the plan's execution (its run) can continue without them.
 
 The run keeps its id. Finished steps stay finished, and the remaining steps run only on the remaining masters. This is
-safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk. Before
-the start phase, the remaining masters only need to agree with each other on the snapshot. After that phase, they are a
-quorum. If a left-out master boots anyway before the run has started its etcd, the run's systemd drop-ins still keep its
-services down. If too few masters remain for a quorum, the run can only be undone, and a new run then restores exactly
-the remaining masters.
+safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk. Until
+the start phase, the remaining masters need only hold the same snapshot. From then on, they must also form a quorum.
+
+The run installs systemd drop-ins that keep a master's services down until that master's start step. A left-out master
+that boots anyway therefore stays down, unless it had passed that step.
+
+If too few masters remain for a quorum, the run can only be undone. A new run then restores the remaining masters.
 
 Do not reword the notes that this module writes into phases. A resumed run compares the reduced plan on the hosts, which
 an earlier release may have written, with the reduced plan that this release computes.
@@ -84,7 +86,7 @@ def _without_quorum_wait(phase: Phase) -> Phase:
 def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:
     orphans = {step.host for step in phase.steps if isinstance(step.act, Push) and step.act.source_host in gone}
     if phase.name is PhaseName.SAFEGUARD and (orphans or any(step.host in gone for step in phase.steps)):
-        # The host with the safety snapshot or its copy is lost. Keep any snapshot already taken, and skip the rest.
+        # The host with the safety snapshot or its copy is lost. Drop all steps; files already written stay.
         return phase.model_copy(
             update={"steps": (), "barrier": None, "note": "not completed: a master was lost during it"}
         )

@@ -47,7 +47,7 @@ FACTS = {
     "lib/hashkv.sh": "hashkv_round round",
     "start/is_equal.sh": "armed files hashkv_now hashkv_round health last_words members returned round",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def read_agreement_output(text: str) -> AgreementOutput:

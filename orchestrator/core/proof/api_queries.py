@@ -125,7 +125,7 @@ def expected_counts(plan: Plan) -> dict[str, int]:
 # --- Responses ----------------------------------------------------------------------------------------------
 
 FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def read_api_responses(host: str, output: str) -> ApiServerResponses:

@@ -129,7 +129,7 @@ def contents_query(etcd: EtcdConfig, revision: int) -> Script:
 
 
 FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def read_member_evidence(

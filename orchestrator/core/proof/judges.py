@@ -71,7 +71,7 @@ FACTS = {
     "start/is_restored.sh": "armed files hashkv hashkv_now health kept last_words members witnessed",
     "workers/is_node_ready.sh": "leases minions served_lease served_node",
 }
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 
 def read_restore_output(output: Output) -> RestoreOutput:

@@ -21,7 +21,7 @@ RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
 """The command that restarts the old pods."""
 
 FACTS = {"observe/pods.sh": "pods restored"}
-"""For each host script, the output sections (facts) that this module parses. Tests use these names."""
+"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 OldPods = Mapping[str, tuple[str, ...]]
 """The old pods as `NAMESPACE/NAME`, by host."""

@@ -65,7 +65,7 @@ def judge_member(host: str, member: RestoreOutput, expected: RestoredState) -> P
     """Judge whether one member has the snapshot's hash and a new raft log.
 
     If the snapshot's revision is already compacted, the hash cannot be checked. The verdict is then yes, with a
-    ``late_reason`` and no ``proof``, and ``judge_cluster`` compares the member with the others.
+    ``no_hash_reason`` and no ``proof``, and ``judge_cluster`` compares the member with the others.
     """
 
     def verdict(answer: ProbeAnswer, reason: str) -> ProbeVerdict:
@@ -89,7 +89,7 @@ def judge_member(host: str, member: RestoreOutput, expected: RestoredState) -> P
     try:
         hashkv = newest if newest.revision <= expected.revision else _hash_at_snapshot(member, expected)
     except ResponseError as error:
-        return ProbeVerdict(ProbeAnswer.YES, late_reason=str(error))
+        return ProbeVerdict(ProbeAnswer.YES, no_hash_reason=str(error))
     return _judge_hash(host, hashkv, expected, member.cluster_id)
 
 
@@ -177,7 +177,7 @@ def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) ->
             for host, member in outputs.items()
         }
         return ProbeVerdict(ProbeAnswer.WRONG, mismatches)
-    late = {host: verdict.late_reason for host, verdict in verdicts.items() if verdict.late_reason}
+    late = {host: verdict.no_hash_reason for host, verdict in verdicts.items() if verdict.no_hash_reason}
     if len(late) == len(outputs):
         return ProbeVerdict(ProbeAnswer.WRONG, late)
     hashes = {host: _hashes(member, expected) for host, member in outputs.items()}

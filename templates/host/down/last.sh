@@ -2,20 +2,20 @@
 # values: port seconds late late_seconds client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   port           the peer port
 #   seconds        the maximum wait
-#   late           the name prefix of marker directories under steps/. A marker means that a master is late, that is,
-#                  the restore continues without that master.
-#   late_seconds   replaces `seconds` if a master is late. Nobody stops that master's member, so it may stay connected
-#                  and keep the quorum alive, and the wait would then last until its limit.
+#   late           the name prefix of marker directories under steps/. Each names a master that the restore has
+#                  skipped for now.
+#   late_seconds   the shorter wait that applies if a master was skipped. Its member keeps running, and may never
+#                  disconnect.
 # A stopping leader offers leadership to its longest-connected peer, and waits 5 s plus two election timeouts for a
 # response (etcd 3.5, server/etcdserver/server.go, TransferLeadership). If that peer is stopping too, the time is
 # wasted. A leader without connected peers makes no offer, so this script waits until the peers have disconnected.
-# The value `seconds` is only slightly longer than the offer's timeout, so waiting in vain costs about as much as the
-# offer. A frozen peer never disconnects, but a leader without a quorum steps down within two election timeouts
+# If they never do, this script wastes `seconds`, which is about as long as an unanswered leadership transfer would
+# take. A frozen peer never disconnects, but a leader without a quorum steps down within two election timeouts
 # (raft, CheckQuorum).
 {% include "host/lib/query_client.sh" %}
 fetch_s=2 # the timeout of each query_client request, in seconds (see lib/fetch.sh)
 status_field() { # NAME: prints the value of "NAME":"VALUE" in the JSON in `status`.
-    # Both patterns match the text "NAME":" literally. Cut everything through that text, then from the next quote on.
+    # Both patterns match the text "NAME":" literally. The value is between that text and the next quote.
     case $status in
     *"\"$1\":\""*)
         value=${status#*"\"$1\":\""}

@@ -1,11 +1,12 @@
 # Queries the API server on this host as the user of a kubeconfig. Needs the variables port, address, kubeconfig and
 # folder. `folder` is a private directory for the client's key. prepare_login creates it, and the caller removes it.
+# log_in chooses and removes the directory itself.
 {% include "host/lib/kubeconfig.sh" %}
-extract_file() { # NAME: writes that file from the kubeconfig to the private directory. Fails if it is empty.
+extract_file() { # KEY: saves a kubeconfig entry, such as client-key, in the private directory. Fails if it is empty.
     kubeconfig_file "$1" >"$folder/$1"
     [ -s "$folder/$1" ]
 }
-curl_credentials() { # Prints lines for curl's configuration file, because every user on this host can read arguments.
+curl_credentials() { # Prints the credentials for curl's configuration file. Any user could read them in arguments.
     if extract_file client-certificate && extract_file client-key; then
         printf 'cert = "%s"\nkey = "%s"\n' "$folder/client-certificate" "$folder/client-key"
     else
@@ -38,14 +39,16 @@ api_request() { # PATH [CURL_OPTION...]: prints the response.
     [ "$code" = 2 ] || return "$code" # 2 means that this curl lacks --connect-to; see fetch.sh.
     curl -q --resolve "$server:$port:$address" "$@"
 }
-# list_by_name COLLECTION NAME: prints a list with that one object. The controller-manager's user may list everything, but
-# may get only a few objects.
+# list_by_name COLLECTION NAME: prints a list with that one object. The kubeconfig is often the controller-manager's,
+# which has the RBAC verb `list` on all resources, but `get` on only a few.
 list_by_name() { api_request "$1?fieldSelector=metadata.name%3D$2"; }
 is_tls_error() { # CURL_EXIT_CODE
     case $1 in 35 | 51 | 58 | 59 | 60 | 77) return 0 ;; esac # TLS handshake, certificate and CA errors; see curl(1)
     return 1
 }
-log_in() { # PRIVATE: succeeds if api_request can be used. The client's key stays below PRIVATE until the script exits.
+# log_in DIRECTORY: calls prepare_login, and succeeds if api_request can be used. The client's key stays below DIRECTORY
+# until the script exits. Replaces the caller's umask and traps.
+log_in() {
     umask 077
     folder=$1/api.$$
     trap 'rm -rf -- "$folder"' EXIT

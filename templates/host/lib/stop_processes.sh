@@ -7,9 +7,9 @@ is_listening() { # PORT: /proc/net/tcp has ports in hex, and 0A means listening.
 }
 
 # The next four functions work on the process that the variables `pid`, `start` and `name` describe.
-# Its stage goes from `new` through `waiting` and `terminated` to `killed`.
-stages=' ' # a word PID/START=STAGE,FIRST_SEEN for each change of a stage, newest first
-save_stage() { stages=" $pid/$start=$1,$first_seen$stages"; }
+# Its stage goes from `new` through `waiting` and `sent_term` to `sent_kill`.
+stages=' ' # one word for each change of a stage, newest first: `<pid>/<start>=<stage>,<first seen>`
+save_stage() { stages=" $pid/$start=$1,$first_seen$stages"; } # STAGE: records that the process has reached it.
 load_stage() { # Sets `stage` and `first_seen`.
     case $stages in
     *" $pid/$start="*)
@@ -27,7 +27,7 @@ send_signal() { # SIGNAL REASON
 }
 escalate() { # Sends the signal that is due, if any.
     if [ "$seconds" = 0 ]; then
-        send_signal KILL "gets no time to end"
+        send_signal KILL "has no grace period"
         return
     fi
     load_stage
@@ -35,31 +35,31 @@ escalate() { # Sends the signal that is due, if any.
     case $stage in
     new)
         save_stage waiting
-        if [ "$ender_is_down" = yes ]; then send_signal TERM "is not ended by $ender, which is down"; fi
+        if [ "$ender_is_down" = yes ]; then send_signal TERM "will not be stopped by $ender, which is down"; fi
         ;;
     waiting)
         if [ "$waited_cs" -ge $((100 * seconds)) ]; then
-            save_stage terminated
+            save_stage sent_term
             send_signal TERM "did not end within $seconds s"
         elif [ "$name" = kube-apiserver ] && [ -n "$closed_at" ] && [ $((now - closed_at)) -ge 100 ]; then
-            save_stage terminated
+            save_stage sent_term
             send_signal TERM "has closed its port, but did not end"
         fi
         ;;
-    terminated)
+    sent_term)
         if [ "$waited_cs" -ge $((200 * seconds)) ]; then
-            save_stage killed
+            save_stage sent_kill
             send_signal KILL "did not end within $((2 * seconds)) s"
         fi
         ;;
     esac
 }
 
-# stop_processes LIST [PORT]: waits until the function LIST prints no more lines PID START_TIME NAME. Exits the script
-# with an error if a process survives. The systemd unit ENDER is expected to send the first SIGTERM; if that unit is
-# down, we send it at once. Each process gets a second SIGTERM after SECONDS, and SIGKILL after twice that time. An API
-# server that has closed PORT accepts no more requests and only waits for open watches, so it gets the second SIGTERM
-# one second after closing the port.
+# stop_processes LIST [PORT]: waits until the processes that the function LIST prints are gone, and exits the script with
+# an error if one survives. LIST prints a line `PID START_TIME NAME` for each process. Variables: ender seconds
+# The systemd unit in `ender` is expected to send the first SIGTERM; if that unit is down, we send it at once. Each
+# process gets a second SIGTERM after `seconds`, and SIGKILL after twice that time. An API server that has closed PORT
+# accepts no more requests and only waits for open watches, so it gets the second SIGTERM one second after that.
 stop_processes() {
     list_processes=$1 port=${2-} ender_is_down=no closed_at=''
     if [ -n "$ender" ] && ! systemctl is-active --quiet -- "$ender"; then ender_is_down=yes; fi

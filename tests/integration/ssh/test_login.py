@@ -78,7 +78,7 @@ async def echo_hello(remote: Remote | Output) -> str:
 async def test_fingerprint_is_reported(sshd: Sshd) -> None:
     async with connect(host(sshd)) as (pool, remote):
         assert await echo_hello(remote) == "hello\n"
-        assert pool.host_key("master-1") == fingerprint(sshd.directory / "host_key.pub")
+        assert pool.fingerprint("master-1") == fingerprint(sshd.directory / "host_key.pub")
 
 
 async def test_unknown_key_is_refused_with_command_to_add_it(sshd: Sshd, tmp_path: Path) -> None:

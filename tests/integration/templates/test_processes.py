@@ -189,7 +189,9 @@ def test_script_sends_first_signal_if_kubelet_is_down(isolated: FakeHost, start:
     process = start("kube-apiserver")
     result = stop_processes(isolated, ender="kubelet.service")
     assert (result.returncode, process.wait(20)) == (0, 0)
-    reason = "did not end within 1 s" if kubelet == "active" else "is not ended by kubelet.service, which is down"
+    reason = (
+        "did not end within 1 s" if kubelet == "active" else "will not be stopped by kubelet.service, which is down"
+    )
     assert result.stdout == f"kube-apiserver (pid {process.pid}) {reason}: SIGTERM\n"
 
 

@@ -32,6 +32,7 @@ COMMAND_NAMES = {
 }
 """The possible values of each expression that supplies a command name."""
 STARRED_SAMPLES = {
+    "_identity_options(identity)": ("--identity", "key.txt"),
     "options": ("--snapshot", "backup.db"),
     "ssh_options": ("-t",),
     "flags": ("--without", "m3"),

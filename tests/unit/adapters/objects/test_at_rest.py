@@ -42,7 +42,7 @@ def test_error_does_not_leak_invalid_configuration(text):
         (
             EncryptionKeys((EncryptionKey("aesgcm", "one", b"x" * 32),), "keys.yml"),
             STORED,
-            "keys.yml has another key of that name",
+            "keys.yml has a key of that name, but it does not decrypt the object",
         ),
         (NO_KEYS, b"k8s:enc:kms:v2:vault:...", "KMS provider vault"),
     ],

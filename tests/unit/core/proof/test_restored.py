@@ -42,7 +42,7 @@ def judge_with(**change: Any) -> tuple[ProbeAnswer, str]:
 def is_late(**change: Any) -> bool:
     """Return whether the member alone is neither proven nor refuted."""
     verdict = judge_member("master-1", replace(RESTORED, **change), EXPECTED)
-    return verdict.answer is ProbeAnswer.YES and bool(verdict.late_reason) and verdict.proof is None
+    return verdict.answer is ProbeAnswer.YES and bool(verdict.no_hash_reason) and verdict.proof is None
 
 
 def test_restored_member_is_proven() -> None:
