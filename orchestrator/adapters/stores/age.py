@@ -9,6 +9,7 @@ key file.
 from __future__ import annotations
 
 import io
+import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
@@ -48,10 +49,11 @@ def read_public_keys(arguments: Iterable[str]) -> tuple[str, ...]:
 def _public_keys(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
     """Yield each public key with its origin, which error messages show: the option, or a file and line number."""
     for argument in arguments:
-        is_key = argument.startswith((*_PUBLIC_KEY_PREFIXES, _SECRET_KEY_PREFIX))
-        lines = {0: argument} if is_key else _read_key_lines(Path(argument).expanduser())
+        is_key = _is_key_text(argument)
+        lines = _key_lines(argument) if is_key else _read_key_lines(Path(argument).expanduser())
         if not lines:
-            raise UsageError(f"{argument} has no recipient (expected age1... or ssh-... in each line)")
+            origin = "--encrypt-to" if is_key else argument
+            raise UsageError(f"{origin} has no recipient (expected age1... or ssh-... in each line)")
         # An invalid line is an error. If it were silently skipped, the key's owner could not decrypt the backup.
         for number, line in lines.items():
             origin = "--encrypt-to" if is_key else f"{argument}, line {number},"
@@ -60,6 +62,14 @@ def _public_keys(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
             if not (key := _PUBLIC_KEY.match(" ".join(line.split()))):
                 raise _invalid_recipient_error(origin)
             yield key[0], origin
+
+
+def _is_key_text(argument: str) -> bool:
+    """Return whether an argument holds keys instead of naming a file. Error messages quote only file names."""
+    if _SECRET_KEY_PREFIX in argument or "PRIVATE KEY-----" in argument:
+        return True
+    has_key = any(line.startswith(_PUBLIC_KEY_PREFIXES) for line in _key_lines(argument).values())
+    return has_key and not os.path.exists(argument)  # noqa: PTH110 - Path.exists raises for a long key
 
 
 def _parse_recipient(key: str, origin: str) -> Any:
@@ -196,7 +206,11 @@ def _read_key_lines(path: Path) -> dict[int, str]:
         ) from error
     if len(content) > _MAX_KEY_FILE_BYTES:
         raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_external("ls", "-l", str(path)))
-    lines = enumerate((line.strip() for line in decode_text(content).splitlines()), 1)
+    return _key_lines(decode_text(content))
+
+
+def _key_lines(text: str) -> dict[int, str]:
+    lines = enumerate((line.strip() for line in text.splitlines()), 1)
     return {number: line for number, line in lines if line and not line.startswith("#")}
 
 

@@ -49,9 +49,19 @@ def test_wrong_key_and_damaged_file_give_different_errors(key: tuple[Path, str],
         decrypt(file, tmp_path / "part", key[0], "x")
 
 
+def test_every_key_in_an_argument_or_a_file_counts(key: tuple[Path, str], tmp_path: Path, monkeypatch) -> None:
+    keys = (key[1], make_age_key(tmp_path / "other.txt")[1])
+    text = "\n".join(("# the team", *keys))
+    monkeypatch.chdir(tmp_path)
+    Path("ssh-keys.txt").write_text(text)
+    for argument in (text, "\n".join(keys), "ssh-keys.txt"):
+        assert age.read_public_keys([argument]) == keys
+
+
 def test_secret_key_is_refused_as_recipient_and_not_printed(key: tuple[Path, str], tmp_path: Path) -> None:
     secret = key[0].read_text().splitlines()[1]
-    for recipient in (secret, str(key[0]), secret[:-1], "age1wrong", str(tmp_path / "none"), str(CORPUS)):
+    pasted = (secret, secret[:-1], key[0].read_text(), f"# {secret}", f"{key[1]}\n{secret}")
+    for recipient in (*pasted, str(key[0]), "age1wrong", str(tmp_path / "none"), str(CORPUS)):
         with pytest.raises(UsageError) as raised:
             age.read_recipients([recipient])
         assert secret[20:30] not in str(raised.value)
