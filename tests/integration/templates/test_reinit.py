@@ -44,6 +44,17 @@ def test_reinit_is_done_when_new_result_exists(host: FakeHost) -> None:
     assert is_reinitialized(host) == (0, "")
 
 
+def test_deleted_old_result_is_no_success(host: FakeHost) -> None:
+    (host.root / "data").mkdir()
+    result_file(host).write_text("reinitialize: done\n")
+    assert request_reinit(host) == 0
+    command_file(host).unlink()
+    result_file(host).unlink()
+    assert is_reinitialized(host) == (1, f"the pod has left no new {result_file(host)}\n")
+    result_file(host).write_text("FAILED\n")
+    assert is_reinitialized(host) == (1, "the pod says: FAILED \n")
+
+
 def test_pod_failure_is_reported(host: FakeHost) -> None:
     assert request_reinit(host) == 0
     command_file(host).unlink()

@@ -19,7 +19,13 @@ ENCRYPTION = {
         {"resources": ["*.*"], "providers": [{"kms": {"name": "vault", "endpoint": "unix:///a"}}, {"identity": {}}]},
     ],
 }
-SERIALIZERS = (yaml.safe_dump, json.dumps, lambda config: yaml.safe_dump(config, sort_keys=False).replace("\n", "\r\n"))
+SERIALIZERS = (
+    yaml.safe_dump,
+    json.dumps,
+    lambda config: yaml.safe_dump(config, sort_keys=False).replace("\n", "\r\n"),
+    lambda config: yaml.safe_dump(config).replace("secret: ", "secret: >-\n          "),
+    lambda config: yaml.safe_dump(config).replace("secret: ", "secret:\n          "),
+)
 
 
 def test_encryption_rules_are_read_without_their_keys(host):
