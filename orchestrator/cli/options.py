@@ -153,7 +153,7 @@ Override = Annotated[
     typer.Option(
         "--override",
         metavar=NAME,
-        help="Override this check: proceed although it blocks.",
+        help="Proceed although the named check fails.",
         callback=_validate_overrides,
         autocompletion=complete.override_names,
     ),

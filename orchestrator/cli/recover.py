@@ -13,7 +13,7 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_wrong_name
 from orchestrator.cli.exit import fail, print_json, run_command, run_sync_command, warn
-from orchestrator.cli.replay import connect_at, open_snapshot_at, parse_at, print_replay, replay_request
+from orchestrator.cli.replay import connect_with_snapshot_at, open_snapshot_at, parse_at, print_replay, replay_request
 from orchestrator.cli.session import connect
 from orchestrator.errors import NextStep, UsageError, suggest_external
 
@@ -48,12 +48,12 @@ Override = Annotated[
     typer.Option(
         "--override",
         metavar="NAME",
-        help="Override this check: proceed although it blocks.",
+        help="Proceed although the named check fails.",
         callback=_validate_overrides,
         autocompletion=one_of(*_OVERRIDES),
     ),
 ]
-Output = Annotated[
+ExportFormat = Annotated[
     str,
     typer.Option(
         "-o",
@@ -91,7 +91,7 @@ def recover(
         typer.Option("--kubeconfig", metavar="FILE", help="Reach the cluster with kubectl instead of SSH."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan and exit.")] = False,
-    out: Output = "",
+    out: ExportFormat = "",
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="With -o: print Secrets, too.")] = False,
     encryption_config: options.EncryptionConfig = None,
     override: Override = None,
@@ -104,8 +104,8 @@ def recover(
     """Recover deleted objects, from a snapshot or from etcd's history.
 
     The cluster keeps running, and its API server recreates the objects. The command first shows what it would create,
-    and leaves existing objects unchanged. Without --snapshot, it looks for the deleted values in the members' history
-    and WAL.
+    and overwrites existing objects only with --replace. Without --snapshot, it looks for the deleted values in the
+    members' history and WAL.
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
@@ -130,7 +130,9 @@ def recover(
     async def through_master() -> None:
         connection = connect(inventory, quiet=quiet, confirm=confirm)
         if snapshot:
-            source_context = connect_at(snapshot, replay_request(at, wal, namespaces, override), connection)
+            source_context = connect_with_snapshot_at(
+                snapshot, replay_request(at, wal, namespaces, override), connection
+            )
         else:
             from orchestrator.app.replay.without_backup import connect_without_backup
 
@@ -174,7 +176,7 @@ class _Arguments:
 
 
 def _points(at: str, selection: RecoveryRequest) -> list[Point]:
-    """Return the moment to recover without a backup: that of `--at`, or else before the named objects were deleted."""
+    """Return the points in time to read objects from: `--at`, or else just before each named object's deletion."""
     from orchestrator.core.replay.point import deletion_points
 
     return [parse_at(at, selection.namespaces)] if at else deletion_points(selection.resources, selection.namespaces)
@@ -233,7 +235,7 @@ async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
     address, name = session.snapshot.address, session.cluster_name
     print_replay(session.snapshot, session.reporter)
     if session.snapshot.point_options:  # a follow-up command recovers from the same moment
-        base = ("--snapshot", address) if session.snapshot.replay else ()  # `latest` could mean another backup
+        base = ("--snapshot", address) if session.snapshot.replay else ()  # by then, `latest` may be newer
         point = (*base, *session.snapshot.point_options)
         arguments = replace(arguments, common_options=(*arguments.common_options, *point))
 
@@ -309,5 +311,5 @@ def _print_manifests(recovery: RecoveryPlan, *, secrets: bool) -> None:
         elif item.action is RecoveryAction.CREATE:
             manifests.append(dict(item.value))
         if item.pending_owners or (item.action is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
-            warn(f"{item.key.resource} {item.key.full_name} lacks its owner reference; without -o, it gets one")
+            warn(f"{item.key.resource} {item.key.full_name} lacks its owner reference: run this without -o to set it")
     print("---\n".join(map(write_yaml, manifests)), end="", flush=True)

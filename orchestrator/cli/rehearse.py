@@ -29,7 +29,7 @@ commands = typer.Typer()
 def rehearse(
     file: options.SnapshotFile,
     on: Annotated[
-        str | None, typer.Option("--on", metavar="HOST", help="Rehearse on this host, with its own etcd.")
+        str | None, typer.Option("--on", metavar="HOST", help="Rehearse on HOST, using its etcd binary.")
     ] = None,
     api: Annotated[bool, typer.Option("--api", help="Also read all objects through an API server.")] = False,
     etcd: Annotated[
@@ -129,5 +129,5 @@ def _print_rehearsal(address: str, rehearsal: Rehearsal, *, report: Path | None,
         print_pairs(stdout_console(), tuple(lines))
     if not rehearsal.is_good:
         raise RefusedError(
-            f"{address} failed the rehearsal: the restored data is not served as it was saved; take another backup"
+            f"{address} failed the rehearsal: etcd does not serve the snapshot's data; take another backup"
         )

@@ -27,7 +27,7 @@ commands = typer.Typer()
 
 @commands.command("replay")
 def replay(
-    base: Annotated[str, typer.Argument(metavar="BASE", help="The snapshot to start from; as for --snapshot.")],
+    base: Annotated[str, typer.Argument(metavar="BASE", help="The snapshot to start from: a file or a URL.")],
     at: Annotated[str, typer.Option("--at", metavar="POINT", help="Revision, time, end, before:KIND/NAME.")],
     to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create.")],
     inventory: options.OptionalInventory = None,
@@ -40,7 +40,8 @@ def replay(
 ) -> None:
     """Make a snapshot of any moment from an older one and etcd's WAL.
 
-    The result is exact, or the command refuses. A real etcd confirms it, on this laptop or on a master.
+    The result is exact, or the command refuses. If a real etcd is available here or on a master, it
+    replays the same log to confirm the result.
 
     Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db
     """
@@ -68,13 +69,17 @@ def replay(
         else:
             print_pairs(stdout_console(), (("saved", str(to)), *replay_lines(snapshot.replay)))
         if not snapshot.replay.is_confirmed:
-            warn(f"no real etcd has confirmed {to}, so `restore` will refuse it; add -i or --etcd FILE to confirm it")
+            advice = "delete it, and replay again with -i or --etcd FILE"
+            warn(f"no real etcd has confirmed {to}, so `restore` will refuse it; {advice}")
 
     run_sync_command(work)
 
 
 def parse_at(text: str, namespaces: Sequence[str] = ()) -> Point:
-    """Parse the value of `--at`. A single `-n` is the namespace of a `before:` object. Raises UsageError."""
+    """Parse the value of `--at`. Raises UsageError.
+
+    For `before:KIND/NAME`, the object is in the given namespace, if there is exactly one.
+    """
     from datetime import datetime
 
     from orchestrator.core.replay.point import parse_point
@@ -95,10 +100,10 @@ def replay_request(
     return ReplayRequest(parse_at(at, namespaces), tuple(wal or ()), allow_unhashed="unhashed" in (overrides or ()))
 
 
-def connect_at(
+def connect_with_snapshot_at(
     snapshot: str, request: ReplayRequest | None, connection: AbstractAsyncContextManager[Cluster]
 ) -> AbstractAsyncContextManager[tuple[Cluster, ReadableSnapshot]]:
-    """Connect to the cluster, and yield it with the snapshot, which is rolled forward if there is a request."""
+    """Connect to the cluster, and yield it with the snapshot, rolled forward if `--at` made a request."""
     from orchestrator.app.sources.access import connect_with_snapshot
 
     if request is None:

@@ -12,7 +12,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import fail, print_dry_run, print_json, print_run_result, run_command
-from orchestrator.cli.replay import connect_at, replay_request
+from orchestrator.cli.replay import connect_with_snapshot_at, replay_request
 from orchestrator.cli.session import connect, with_optional_snapshot
 from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
 
@@ -119,7 +119,9 @@ def plan(
             )
         connection = connect(inventory, quiet=quiet, without=without, gone=gone)
         request = _restore_replay_request(at, wal, etcd, override)
-        async with connect_at(options.required_snapshot("plan", snapshot, place), request, connection) as (
+        async with connect_with_snapshot_at(
+            options.required_snapshot("plan", snapshot, place), request, connection
+        ) as (
             cluster,
             source,
         ):
@@ -196,7 +198,9 @@ def restore(
     async def work() -> None:
         connection = connect(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
         request = _restore_replay_request(at, wal, etcd, override)
-        async with connect_at(options.required_snapshot("restore", snapshot, place), request, connection) as (
+        async with connect_with_snapshot_at(
+            options.required_snapshot("restore", snapshot, place), request, connection
+        ) as (
             cluster,
             source,
         ):

@@ -76,7 +76,9 @@ def start_units_command(*units: str) -> Exec:
 
 def controller_pods(facts: HostFacts) -> Controllers:
     """Return the controllers among the host's static pods."""
-    return Controllers(pods=tuple(part.value for part in CONTROLLERS if manifest_names(facts.pods, part)))
+    return Controllers(
+        pods=tuple(component.value for component in CONTROLLERS if manifest_names(facts.pods, component))
+    )
 
 
 def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:

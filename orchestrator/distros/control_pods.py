@@ -61,7 +61,9 @@ class StaticPodControlPlane:
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of kubelet's configuration and of the files that the pods' flags refer to."""
-        referenced = (path for pod in facts.pods if pod.part for path in host_files.input_files_in_flags(pod.flags))
+        referenced = (
+            path for pod in facts.pods if pod.component for path in host_files.input_files_in_flags(pod.flags)
+        )
         return (*referenced, *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
@@ -86,10 +88,12 @@ class StaticPodControlPlane:
 
 def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report components that have no manifest. Somebody may have moved the file away."""
-    present = {pod.part for pod in facts.pods}
+    present = {pod.component for pod in facts.pods}
     if host.role is Role.API and ControlPlaneComponent.API_SERVER not in present:
         yield common.config_fault(host, f"no file in {host.paths.manifests} runs {ControlPlaneComponent.API_SERVER}")
-    elif absent := [part for part in (*CONTROLLERS, ControlPlaneComponent.API_SERVER) if part not in present]:
+    elif absent := [
+        component for component in (*CONTROLLERS, ControlPlaneComponent.API_SERVER) if component not in present
+    ]:
         yield warn(
             "static-pod-missing",
             host.name,

@@ -23,11 +23,11 @@ from orchestrator.distros.unit import read_service
 class SystemdControlPlane:
     """The ``ControlPlaneSetup`` for components that run as systemd units."""
 
-    allows_separate_api_hosts = True
-    controller_ports: tuple[int, ...] = ()
+    allows_separate_api_hosts = True  # API servers may run on hosts without etcd
+    controller_ports: tuple[int, ...] = ()  # none to wait for: stopping a unit ends its process
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: the API server's unit."""
+        """Return the API server's unit, as an input for the fact script `observe/host.sh`."""
         return {"api_unit": common.service_name(host.units.api_server)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -95,7 +95,7 @@ def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterat
             "api-server",
             host.name,
             f"`units.api_server` is {unit}, which starts {argv[0]}, not an API server",
-            "set `units.api_server` to the API server's unit; if this program starts it: --override api-server",
+            "set `units.api_server` to the API server's unit; if the unit runs a wrapper: --override api-server",
             can_override=True,
         )
 

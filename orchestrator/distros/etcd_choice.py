@@ -16,9 +16,9 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
 
     A second etcd is returned as a pod that is no control-plane component, so a restore leaves it alone.
     """
-    etcds = [pod for pod in pods if pod.part is ControlPlaneComponent.ETCD]
+    etcds = [pod for pod in pods if pod.component is ControlPlaneComponent.ETCD]
     others = _other_etcds(
-        host, etcds, [flag for pod in pods if pod.part is ControlPlaneComponent.API_SERVER for flag in pod.flags]
+        host, etcds, [flag for pod in pods if pod.component is ControlPlaneComponent.API_SERVER for flag in pod.flags]
     )
     findings = [_second_etcd(host, pod) for pod in others]
     candidates = [pod for pod in etcds if pod not in others]
@@ -26,7 +26,7 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
         files = " and ".join(f"{pod.path} (data in {pod.data or 'an unknown directory'})" for pod in candidates)
         remedy = "set `paths.data` for this host to the data directory of the right one, or move a stale file away"
         findings.append(block("etcd-ambiguous", host.name, f"cannot tell which is the cluster's etcd: {files}", remedy))
-    return [replace(pod, part=None) if pod in others else pod for pod in pods], findings
+    return [replace(pod, component=None) if pod in others else pod for pod in pods], findings
 
 
 def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tuple[str, str]]) -> list[StaticPod]:

@@ -81,7 +81,7 @@ class SystemdEtcd(WithoutAgent):
         except SettingsError as error:
             return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, str(error), _REMEDY)))
         # The hash covers the API server too: a plan is valid only while neither configuration changes.
-        parts = sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part)
+        parts = sorted((pod.file, pod.component) for pod in host_facts.pods if pod.component)
         texts = [facts.get(name, "") for name in ("config", "script")]
         hashed = [asdict(service), asdict(read_service("api", facts)), *texts, parts]
         return replace(

@@ -35,7 +35,7 @@ def read_member(
     """
     if any(fault.name == "etcd-ambiguous" for fault in host_facts.faults):
         return host_facts
-    etcd_pod = next((pod for pod in host_facts.pods if pod.part is ControlPlaneComponent.ETCD), None)
+    etcd_pod = next((pod for pod in host_facts.pods if pod.component is ControlPlaneComponent.ETCD), None)
     if etcd_pod is None:
         what = f"no file in {host.paths.manifests} runs etcd"
         return replace(host_facts, faults=(*host_facts.faults, config_fault(host, what)))
@@ -48,7 +48,11 @@ def read_member(
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
         return replace(host_facts, faults=(*host_facts.faults, config_fault(host, str(error), remedy)))
     # The hash covers the manifests' file names too: a plan moves these files, so renaming one invalidates the plan.
-    hashed = [text, sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part), *sorted(files.items())]
+    hashed = [
+        text,
+        sorted((pod.file, pod.component) for pod in host_facts.pods if pod.component),
+        *sorted(files.items()),
+    ]
     sha256 = hashlib.sha256(json.dumps(hashed).encode()).hexdigest()
     return replace(
         host_facts,
@@ -124,7 +128,7 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
 
 def read_api(pods: Iterable[StaticPod]) -> ApiServerFacts:
     """Return the port and settings of the API server among the static pods."""
-    server = next((pod for pod in pods if pod.part is ControlPlaneComponent.API_SERVER), None)
+    server = next((pod for pod in pods if pod.component is ControlPlaneComponent.API_SERVER), None)
     if server is None:
         return ApiServerFacts(is_installed=False)
     return with_port(build_api_server_facts(server.flags), dict(server.flags).get("secure-port", ""))

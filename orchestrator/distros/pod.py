@@ -45,11 +45,11 @@ _REFERENCE = re.compile(r"\$\$|\$\(([^()]*)\)")
 _REDIRECTION = re.compile(r"[0-9]*[<>]")
 _MAX_PATH_LENGTH = 512
 """Limits memory use: a volume's host path is copied into every flag that refers to the volume."""
-_COMPONENT_BY_BINARY = {part.value: part for part in ControlPlaneComponent}
+_COMPONENT_BY_BINARY = {component.value: component for component in ControlPlaneComponent}
 
 
 def _commands_with_component_flags(script: Sequence[str]) -> list[tuple[str, ...]]:
-    """Return the commands of a script whose flags reach the container's main process.
+    """Return those commands in a script that pass flags to the container's main process.
 
     These are the `set` commands that change the script's arguments, and the command that starts the main process. That
     command is the one that names a component's binary. If none does, it is the command after `exec`, or else the last
@@ -117,8 +117,8 @@ class Container:
     def effective_settings(self, files: Mapping[str, str], path: str) -> dict[str, str]:
         """Return the settings that etcd uses: those of its configuration file if it has one, or else ``settings``.
 
-        ``files`` has the text of the possible configuration files, by path on the host. ``path`` is the manifest's
-        path, for messages. Raises ManifestError.
+        ``files`` has the text of the files that the host's manifests mention, by path on the host. ``path`` names the
+        manifest in messages. Raises ManifestError.
         """
         if not self.config_file:
             return self.settings
@@ -127,7 +127,7 @@ class Container:
         return read_configuration(files[self.config_file], self.config_file)
 
     @property
-    def part(self) -> ControlPlaneComponent | None:
+    def component(self) -> ControlPlaneComponent | None:
         """The control plane component that this container runs, or None.
 
         The component is recognized by the binary that the container starts. If a script or the image's entry point
@@ -169,21 +169,23 @@ class Pod:
     aliases: Mapping[str, str]
 
     @property
-    def part(self) -> ControlPlaneComponent | None:
+    def component(self) -> ControlPlaneComponent | None:
         """The component of this cluster's control plane that the pod runs; None for any other pod."""
-        parts = [part for container in self.containers if (part := container.part)]
-        return parts[0] if parts and self.namespace == CONTROL_PLANE_NAMESPACE else None
+        components = [component for container in self.containers if (component := container.component)]
+        return components[0] if components and self.namespace == CONTROL_PLANE_NAMESPACE else None
 
-    def container(self, part: ControlPlaneComponent, path: str) -> Container:
+    def container(self, component: ControlPlaneComponent, path: str) -> Container:
         """Return the container that runs this component, or else the pod's only container. Raises ManifestError."""
-        candidates = [container for container in self.containers if container.part is part] or list(self.containers)
+        candidates = [container for container in self.containers if container.component is component] or list(
+            self.containers
+        )
         if len(candidates) != 1:
-            raise ManifestError(f"{path}: expected exactly one container of {part} in `spec.containers`")
+            raise ManifestError(f"{path}: expected exactly one container of {component} in `spec.containers`")
         return candidates[0]
 
 
 def parse_pod(text: str, path: str) -> Pod:
-    """Parse a manifest; ``path`` is for messages. Raises ManifestError if kubelet would not run it."""
+    """Parse a manifest; ``path`` is for messages. Raises ManifestError if it is not a usable Pod."""
     try:
         document = next(read_documents(text), None)
     except ValueError as error:

@@ -57,22 +57,24 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     pods, etcd_findings = choose_etcd(host, pods)
     findings += etcd_findings
     kubelet_path = facts.get("kubelet_pod_path")
-    if kubelet_path is not None and (kubelet_path.strip() or any(pod.part for pod in pods)):
+    if kubelet_path is not None and (kubelet_path.strip() or any(pod.component for pod in pods)):
         findings.append(_wrong_directory_finding(host, kubelet_path.strip()))
     in_place = [pod for pod in pods if posixpath.dirname(pod.path) == host.paths.manifests.rstrip("/")]
-    parts = {pod.part for pod in in_place}
-    moved_away = {pod.file: pod for pod in pods if pod not in in_place and pod.part and pod.part not in parts}
+    components = {pod.component for pod in in_place}
+    moved_away = {
+        pod.file: pod for pod in pods if pod not in in_place and pod.component and pod.component not in components
+    }
     effective = (*in_place, *moved_away.values())
     return effective, (*findings, *_check_duplicates(host, effective), *_check_port_conflicts(host, effective))
 
 
 def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
     """Summarize a parsed pod. Raises ManifestError."""
-    main_containers = [container for container in pod.containers if container.part] or list(pod.containers)
+    main_containers = [container for container in pod.containers if container.component] or list(pod.containers)
     if main_containers and len(main_containers[0].flags) > _MAX_FLAGS:
         raise ManifestError(f"{path} has more than {_MAX_FLAGS} flags")
     settings: dict[str, str] = {}
-    if pod.part is ControlPlaneComponent.ETCD:
+    if pod.component is ControlPlaneComponent.ETCD:
         with suppress(ManifestError):  # `read_member` reports it
             settings = main_containers[0].effective_settings(files, path)
     return StaticPod(
@@ -81,7 +83,7 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
         if settings
         else "",
         path=path,
-        part=pod.part,
+        component=pod.component,
         name=pod.name,
         namespace=pod.namespace,
         images=tuple(container.image for container in pod.containers),
@@ -98,7 +100,7 @@ def _input_files(container: Container) -> Iterator[str]:
 
     Yield nothing for etcd, whose files are checked separately.
     """
-    for name, value in container.flags if container.part is not ControlPlaneComponent.ETCD else ():
+    for name, value in container.flags if container.component is not ControlPlaneComponent.ETCD else ():
         if (
             value.startswith("/")
             and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
@@ -109,15 +111,15 @@ def _input_files(container: Container) -> Iterator[str]:
 
 def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
     """Block if a component has two manifests. kubelet runs both, so a copy starts a second etcd on the same data."""
-    for part in ControlPlaneComponent:
+    for component in ControlPlaneComponent:
         duplicates = sorted(
-            (pod for pod in pods if pod.part is part), key=lambda pod: (not _has_standard_name(pod), pod.path)
+            (pod for pod in pods if pod.component is component), key=lambda pod: (not _has_standard_name(pod), pod.path)
         )
         for copy in duplicates[1:]:
             yield block(
                 "static-pod-twice",
                 host.name,
-                f"kubelet runs two pods of {part}: {duplicates[0].path} and {copy.path}",
+                f"kubelet runs two pods of {component}: {duplicates[0].path} and {copy.path}",
                 f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}",
                 can_override=True,
             )
@@ -125,7 +127,7 @@ def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding
 
 def _has_standard_name(pod: StaticPod) -> bool:
     """Return whether the manifest has the file name that kubeadm or Kublr gives it."""
-    return pod.part is not None and pod.file in (f"{pod.part}.yaml", f"{pod.part}.manifest")
+    return pod.component is not None and pod.file in (f"{pod.component}.yaml", f"{pod.component}.manifest")
 
 
 def _quoted_parent_directory(host: Host) -> str:
@@ -134,9 +136,9 @@ def _quoted_parent_directory(host: Host) -> str:
 
 def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
     """Block if another pod uses a control plane port, because a restore would wait in vain for that port to close."""
-    taken = {2379, 2380, 10257, 10259}.union(*(pod.ports for pod in pods if pod.part))
+    taken = {2379, 2380, 10257, 10259}.union(*(pod.ports for pod in pods if pod.component))
     for pod in pods:
-        if pod.part is None and (shared := sorted(pod.ports & taken)):
+        if pod.component is None and (shared := sorted(pod.ports & taken)):
             ports = ", ".join(map(str, shared))
             yield block(
                 "static-pod-port",

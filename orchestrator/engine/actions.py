@@ -13,7 +13,7 @@ from orchestrator.core.model.outcome import ActionOutcome, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
 from orchestrator.core.runs.progress import is_plain_command, suggest_resume
 from orchestrator.engine.hooks import HookRunner
-from orchestrator.engine.transfer import Transfers
+from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError
 from orchestrator.ports import PushSource, Remote, Reporter
 
@@ -38,7 +38,7 @@ class ActionRunner:
     open_source: Callable[[Push], Awaitable[PushSource]]
     confirm_pause: Callable[[Pause], Awaitable[bool]]
     hooks: HookRunner
-    transfers: Transfers | None
+    transfers: TransferManager | None
 
     async def run_batch(self, steps: Sequence[Step], query: Query | None) -> Sequence[ActionOutcome]:
         """Run consecutive steps of one host in a single remote call.
@@ -79,7 +79,7 @@ class ActionRunner:
                 return await self.hooks.run(step, hook)
         return await remote.run_action(step.name, self.attempt, self.command(step))
 
-    async def _transfer(self, host: str, push: Push, transfers: Transfers) -> ActionOutcome:
+    async def _transfer(self, host: str, push: Push, transfers: TransferManager) -> ActionOutcome:
         def report_progress(done_bytes: int, total_bytes: int) -> None:
             self.reporter.transfer_progress(host, done_bytes, total_bytes)
 

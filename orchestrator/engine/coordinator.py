@@ -55,7 +55,7 @@ from orchestrator.engine.recorder import ResultRecorder
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
 from orchestrator.engine.stragglers import Stragglers
-from orchestrator.engine.transfer import Transfers
+from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
 from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter
 
@@ -89,7 +89,7 @@ class Coordinator:
     open_source: Callable[[Push], Awaitable[PushSource]]
     confirm_pause: Callable[[Pause], Awaitable[bool]]
     hooks: HookRunner
-    transfers: Transfers | None = None
+    transfers: TransferManager | None = None
     late: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
@@ -234,7 +234,7 @@ class Coordinator:
             raise with_way_out(error, self.plan, phase.name) if steps_are_stuck(self.plan, phase, failed) else error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:
-        return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_chain(steps, phase))
+        return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_in_order(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
         """Return the error with advice on how to continue without these hosts, if the phase needs only a quorum."""

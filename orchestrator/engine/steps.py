@@ -46,7 +46,7 @@ class StepRunner:
     """Runs the steps of one attempt.
 
     Attributes:
-        fence: Holds the markers that earlier attempts left, and builds the error if a newer attempt takes over.
+        fence: This attempt's hold on the hosts. It also has the markers that earlier attempts left.
         result: The result of the run, in which this class records when the outage began.
         log: Writes an event to the journal.
         must_recheck: Whether the hosts may have changed since they were last checked, because the run was resumed or
@@ -64,7 +64,7 @@ class StepRunner:
     must_recheck: bool = False
     progress: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
-    async def run_chain(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
+    async def run_in_order(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
         """Run steps in order, stopping after the first failure of a step that is not optional."""
         results: list[StepResult] = []
         while len(results) < len(steps) and not self.prober.stop.requested:
@@ -79,9 +79,9 @@ class StepRunner:
         """Run one step or a batch of steps, and return their results. A step that is already done is not repeated.
 
         A batch consists of steps on one host that need no probe between them. The batch is sent in a single remote
-        call, together with the query that would be sent to that host next.
+        call, together with that host's query for the next probe.
 
-        If a step cannot have run yet, no probe checks whether it is done, because every round trip prolongs the outage.
+        A step's first execution skips the probe for "already done", because every round trip prolongs the outage.
         """
         first = steps[0]
         history = judge_past(first, records_for_step(first, self.fence.records))
@@ -173,7 +173,7 @@ class StepRunner:
         )
         self.actions.reporter.step(result.step.host, result.step.id, state, result.reason)
         history = judge_past(result.step, records_for_step(result.step, self.fence.records))
-        # If the step was refused without running, an earlier attempt left a state that blocks it: that is a repeat.
+        # A step that is refused before it runs counts as a repeated failure too, because `resume` cannot get past it.
         was_refused = result.outcome is None and result.answer is ProbeAnswer.NO
         return replace(result, is_repeat=was_refused or history in (PriorResult.DONE, PriorResult.FAILED))
 

@@ -55,14 +55,13 @@ class WaitingHost:
 
 
 @dataclass(slots=True)
-class Transfers:
-    """All transfers of one process that executes a plan. There is one transfer for each distinct file.
+class TransferManager:
+    """All transfers of one attempt, that is, of one process that executes a plan: one for each distinct file.
 
     Attributes:
         relay: The order of the masters, and the links that can be used between them.
         distributor: Runs the chains on the hosts.
-        attempt: The id of this process, by which hosts tell it from other processes that executed the plan. Retrying a
-            transfer does not change the id.
+        attempt: The attempt's id, which hosts use to lock out older attempts. Retrying a transfer does not change it.
         note: Reports a problem to the operator.
     """
 
@@ -144,7 +143,7 @@ class Transfer:
         if host not in self.complete:
             self.job = replace(self.job, paths={**self.job.paths, host: path})
         previous: WaitingHost | None = None
-        # A try that delivers nothing adds its sender to this list. Any other try clears the list.
+        # If a master with the whole file delivers nothing, it is added to this list. Any other try clears the list.
         failed_senders: list[str] = []
         for _ in range(MAX_TRIES):
             received = await self._query_received_bytes(host)
@@ -238,7 +237,7 @@ class Transfer:
         return self.relay.order.index(host) if host in self.relay.order else len(self.relay.order)
 
     def chain_ended(self, chain: Chain) -> None:
-        """Record that a chain has finished, and schedule new chains. The finished hosts can be senders in those."""
+        """Record that a chain has finished, and schedule new chains, in which its hosts can be senders."""
         self.receiving -= set(chain.hosts)
         self._schedule_chains()
 

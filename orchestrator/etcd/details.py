@@ -18,7 +18,9 @@ class SnapshotStats(BaseModel):
         status_hash: The hash that `snapshot status` computes over all buckets. It also covers a member's own
             metadata, so snapshots of the same keys from different members have different hashes.
         total_size_bytes: The size that `snapshot status` prints, which excludes the sha256 trailer.
-        users: The number of etcd's own users. ``roles`` and ``leases`` count etcd's roles and leases.
+        users: The number of users in etcd's authentication.
+        roles: The number of roles in etcd's authentication.
+        leases: The number of etcd leases, which are not Kubernetes Leases.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)

@@ -1,6 +1,6 @@
 """A model of etcd's state machine: it applies requests from the WAL to the state in a snapshot.
 
-The model makes the same revisions, byte for byte, as etcd 3.4 to 3.7. Where the effect of a request depends on etcd's
+The model stores the same entries, byte for byte, as etcd 3.4 to 3.7. Where the effect of a request depends on etcd's
 version or on permissions, it raises ``UnsupportedError`` and changes nothing.
 
 Source: etcd v3.6.16 server/etcdserver/{txn/txn,apply/apply,apply/apply_auth}.go, server/storage/mvcc/kvstore_txn.go,
@@ -91,7 +91,7 @@ class StateMachine:
         return state
 
     def live_positions(self, revision: int) -> list[int]:
-        """Return the sorted positions in the history of the keys that exist at a revision."""
+        """Return one position (see `history.py`) for each key that exists at a revision, in ascending order."""
         final = (state if isinstance(state, int) else state.position for state in self._keys.values())
         return self.history.live_positions(revision, final)
 
@@ -135,14 +135,14 @@ class StateMachine:
         if not writes:
             return True
         if len(writes) > 1 and _repeats_a_put(writes):
-            # With `ignore_value`, a request of a few bytes could otherwise copy a large value many times.
+            # Refusing this also bounds memory: with `ignore_value`, a tiny request could copy a value many times.
             raise UnsupportedError("a transaction that writes a key twice, which etcd does not let into its WAL")
         for operation in operations:
             if isinstance(operation, Put) and not self._is_valid(operation):
                 return False
             if isinstance(operation, Read) and operation.revision and not self._is_readable(operation.revision):
                 # Before etcd 3.7, this fails on the member that the client asked, and succeeds on the others.
-                raise UnsupportedError("a transaction that writes, and reads a compacted or future revision")
+                raise UnsupportedError("a writing transaction that also reads a compacted or future revision")
         for write in writes:
             if isinstance(write, Put):
                 self._put(write)

@@ -24,11 +24,11 @@ from orchestrator.etcd.wal import FRAME_BYTES, MAX_RECORD_BYTES, WalError
 NORMAL, CONF_CHANGE = 0, 1
 """The types of Raft entries: a request, and a change of membership."""
 MAX_SEGMENT_BYTES = 128 << 20
-"""etcd starts a new segment after 64 MB, but first finishes the current batch of entries."""
+"""The largest segment that callers read. etcd starts a new one after 64 MB, but first finishes its batch of entries."""
 _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
-"""How often ``read_last_position`` may find records that stop short of the tail's end. Each try costs another pass."""
+"""How many times ``read_last_position`` may mistake data for a record before it gives up. Each costs another pass."""
 _LENGTH = struct.Struct("<Q")
 _NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 _RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
@@ -70,7 +70,7 @@ class WalReader:
         self._committed = self._last_state_commit = self._last_index = 0
 
     def read(self, segment: memoryview, *, is_last: bool) -> Iterator[RaftEntry]:
-        """Yield the entries that this segment commits, in order. Their indexes may have gaps.
+        """Yield the entries that this segment commits, in order. The caller must check their indexes for gaps.
 
         Only the last segment may end with a torn record. Raises ``WalError`` at any other damage.
         """
@@ -138,7 +138,7 @@ class WalReader:
 
 
 def read_owner(head: bytes) -> WalOwner | None:
-    """Return the owner that the first bytes of a segment name, or None if they name none."""
+    """Return the owner from the metadata record in a segment's first bytes, or None if there is no such record."""
     try:
         records = _records(memoryview(head), 0)
         return next((_decode_owner(data) for kind, _, data, _ in records if kind == wal.METADATA), None)
@@ -149,8 +149,8 @@ def read_owner(head: bytes) -> WalOwner | None:
 def read_last_position(tail: bytes) -> tuple[int, int] | None:
     """Return the term and index of the last entry in the final bytes of a segment, or None if it cannot be found.
 
-    ``tail`` must start at a multiple of 8 bytes, but may start inside a record. The first frame is recognised by the
-    checksum of the record after it.
+    ``tail`` must start at a multiple of 8 bytes, but may start inside a record. Each record's checksum continues that
+    of the previous record, so a real record boundary is one from which the following checksums match.
     """
     view, data_end, start = memoryview(tail), _length_without_zeros(memoryview(tail)), 0
     false_starts = 0
@@ -177,8 +177,8 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
 def _is_torn(rest: memoryview) -> bool:
     """Return whether the bytes from a bad frame on can be the result of a crash during the last write.
 
-    Intact records may follow only if the disk has skipped a sector before them, and only within one page. The bad
-    frame's own length cannot decide that, because the length may be what is damaged.
+    A crash can leave a sector of zeros, followed by at most one page of intact records. The bad frame's own length is
+    not used to find those records, because the length may be what is damaged.
     """
     if wal.has_data_after_tear(rest, ()):
         return False
@@ -221,7 +221,8 @@ def _decode_entry(record: memoryview) -> RaftEntry:
     kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
     if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):
         raise wire.WireError("it is not a Raft entry")
-    # The checksum does not cover a record's type, and one flipped bit turns a state record into an entry.
+    # The checksum does not cover a record's type, so one flipped bit turns a state record into an entry. Its fields
+    # are then implausible for an entry.
     if kind not in (NORMAL, CONF_CHANGE) or (term | index) >> 63:
         raise wire.WireError("its type, term or index is invalid")
     return RaftEntry(index, term, kind, data.tobytes())

@@ -95,7 +95,7 @@ class Contents(Frozen):
         plain_secrets: The number of Secrets that are not encrypted at rest.
         kube_system_uid: The UID of the namespace kube-system, which identifies the cluster.
         newest_renewal_utc: The newest renewal of a kubelet's lease (ISO 8601), which approximates the snapshot's time.
-        unreadable: The number of unencrypted objects that could not be decoded.
+        unreadable: The number of objects that could not be decoded, among the few kinds that this module decodes.
         tenants: The number of keys under each top-level prefix that is not Kubernetes' own, such as `/calico`.
     """
 
@@ -116,19 +116,19 @@ class Contents(Frozen):
 
     @property
     def cluster_facts(self) -> dict[str, object]:
-        """The fields of ``SnapshotFacts`` that describe the cluster that the snapshot came from."""
+        """The description of the snapshot's cluster, as fields for ``etcd.snapshot.SnapshotFacts``."""
         return {
             "kube_system_uid": self.kube_system_uid,
-            "secret_keys": self.secret_keys,
+            "secret_keys": self.secret_encryption_keys,
             "newest_renewal_utc": self.newest_renewal_utc,
             "api_servers": self.master_leases,
             "nodes": self.nodes,
-            "stored_with": self.stored_with,
+            "stored_with": self.encryption_by_resource,
         }
 
     @property
-    def stored_with(self) -> dict[str, tuple[str, ...]]:
-        """The encryption keys (`PROVIDER NAME`) of each resource, plus `identity` if some objects are unencrypted."""
+    def encryption_by_resource(self) -> dict[str, tuple[str, ...]]:
+        """Each resource's encryption keys, such as `aescbc key1`, plus `identity` if some objects are unencrypted."""
         plain: Counter[str] = Counter()
         for row in self.objects:
             plain[row.resource] += row.objects
@@ -139,8 +139,8 @@ class Contents(Frozen):
         return {resource: (*names, *(("identity",) if plain[resource] > 0 else ())) for resource, names in keys.items()}
 
     @property
-    def secret_keys(self) -> tuple[str, ...]:
-        """The encryption keys with which Secrets are encrypted at rest, each as `PROVIDER NAME`."""
+    def secret_encryption_keys(self) -> tuple[str, ...]:
+        """The provider and name of each key that encrypts Secrets at rest, such as `aescbc key1`."""
         return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
 
 
@@ -155,7 +155,7 @@ class ContentsReader:
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         """Count one key. ``pair`` is its mvccpb.KeyValue.
 
-        Raises ``CorruptError`` if ``pair`` is malformed, but never if the Kubernetes object in it is.
+        Raises ``CorruptError`` if ``pair`` is malformed. A malformed Kubernetes object raises no error.
         """
         known, encryption = self._folders.add(user_key), None
         if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):
@@ -196,7 +196,7 @@ class ContentsReader:
             kube_system_uid=next(iter(self._values_of(prefix, b"namespaces", str)), None) or None,
             newest_renewal_utc=max(renewals).isoformat() if renewals else None,
             unreadable=len(self._values_of(prefix, b"", ObjectError)),
-            tenants=self._folders.tenants(prefix),
+            tenants=self._folders.foreign_prefixes(prefix),
         )
 
     def _values_of(self, prefix: bytes, kind: bytes, wanted: type[T]) -> list[T]:

@@ -63,16 +63,16 @@ def parse_key(prefix: bytes, key: bytes) -> ObjectKey:
 class KnownDirectory(NamedTuple):
     """A key directory that only Kubernetes writes, such as `/registry/minions`.
 
-    ``prefix`` is the text before the well-known ``kind``. It is a candidate for the API server's prefix.
+    ``kind`` is the well-known end of the path. ``prefix`` is the text before it, and may be the API server's prefix.
     """
 
     prefix: bytes
     kind: bytes  # such as b"persistentvolumes"
 
-    def supports_prefix(self, name: bytes) -> bool:
+    def suggests_prefix(self, name: bytes) -> bool:
         """Return whether a key with this name suggests that ``prefix`` is the API server's.
 
-        Any name does, except in the directory of namespaces, where only kube-system counts.
+        Among namespaces, only kube-system counts, because other applications have a `namespaces` directory too.
         """
         return bool(name) and (self.kind != _NAMESPACES or name == _KUBE_SYSTEM)
 
@@ -99,7 +99,7 @@ class KeyCounter:
         self._directories: dict[bytes, _DirectoryCount] = {}
 
     def add(self, user_key: bytes, _pair: object = None, _revision: int = 0) -> KnownDirectory | None:
-        """Count a key. Return its directory if the key is one that only Kubernetes writes.
+        """Count a key. Return its directory if that is a ``KnownDirectory`` and the key suggests its prefix.
 
         The unused arguments let this method serve as the callback of a key scan.
         """
@@ -108,7 +108,7 @@ class KeyCounter:
         if directory is None:
             directory = self._directories[name] = _DirectoryCount(name)
         directory.keys += 1
-        if directory.known is None or not directory.known.supports_prefix(last):
+        if directory.known is None or not directory.known.suggests_prefix(last):
             return None
         directory.votes += 1
         return directory.known
@@ -143,7 +143,7 @@ class KeyCounter:
             counts[key.resource, key.namespace] += self._directories[name].keys
         return counts
 
-    def tenants(self, prefix: bytes) -> dict[str, int]:
+    def foreign_prefixes(self, prefix: bytes) -> dict[str, int]:
         """Return the number of keys under each top-level prefix that is not Kubernetes' own, such as `/calico`."""
         counts: Counter[str] = Counter()
         for name, directory in self._directories.items():

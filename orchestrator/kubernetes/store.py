@@ -45,12 +45,12 @@ class ObjectStore:
         """Index the keys. Raises ``CorruptError``."""
         self._keys = keys
         directories = KeyCounter()
-        self.read(directories)
+        self.scan(directories)
         self.prefix = directories.prefix()
         self._directories = directories.directories(self.prefix)
         self.counts: Mapping[tuple[str, str], int] = directories.objects(self.prefix)
 
-    def read(self, consumer: KeyConsumer) -> None:
+    def scan(self, consumer: KeyConsumer) -> None:
         """Pass every live key to the consumer. Raises ``CorruptError``."""
         feed_live_keys(self._keys, consumer)
 
@@ -61,13 +61,13 @@ class ObjectStore:
             for directory, key in self._directories.items()
         }
         collector = _ValueCollector(names)
-        self.read(collector)
+        self.scan(collector)
         for user_key, value, revision in collector.matches:
             yield StoredObject(parse_key(self.prefix, user_key), value, revision, user_key)
 
 
 def checksum(value: bytes) -> int:
-    """Return a checksum of a value. It is never 0, which ``KeyIndex`` reserves for absent keys."""
+    """Return a checksum of a value. It is never 0, so that 0 can stand for an absent key."""
     return 1 << 32 | crc32c(value)
 
 

@@ -38,7 +38,7 @@ from orchestrator.core.transfer.relay import (
     parse_transfer_facts,
     plan_relay,
 )
-from orchestrator.engine.transfer import Transfers
+from orchestrator.engine.transfer import TransferManager
 from orchestrator.ports import PushSource, Remote
 from tests.e2e.lab.commands import LabError, run
 from tests.e2e.lab.lab import Lab
@@ -133,7 +133,7 @@ async def _relay(lab: Lab, pool: ConnectionPool, remotes: Mapping[str, Remote]) 
 
 async def _distribute(pool: ConnectionPool, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
     source = FileSource(file)
-    transfers = Transfers(relay, pool.make_distributor(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
+    transfers = TransferManager(relay, pool.make_distributor(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
 
     async def opened() -> PushSource:
         return source

@@ -164,7 +164,7 @@ class _ErrorRecordingFile:
 
 
 def _load_identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
-    """Return the usable secret keys in a file, and a note on the unusable lines to append to error messages."""
+    """Return the usable secret keys in a file, and a suffix for error messages that lists the unusable lines."""
     identities, unusable = [], []
     for number, entry in _key_entries(_read_key_lines(path)):
         try:
@@ -219,7 +219,7 @@ def _import_pyrage() -> Any:
         import pyrage
     except ModuleNotFoundError as error:
         raise UsageError(
-            "age needs a library that is not installed: pyrage; without pipx: pip install pyrage",
+            "age needs the library pyrage, which is not installed. If you do not use pipx, run `pip install pyrage`",
             suggest_external("pipx", "inject", "etcd-orchestrator", "pyrage"),
         ) from error
     return pyrage

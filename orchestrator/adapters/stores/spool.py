@@ -95,7 +95,7 @@ class Spool:
 def temporary_spool(parent: Path) -> Iterator[Spool]:
     """Yield a spool under ``parent`` that is deleted afterwards, even if this process is killed.
 
-    Before that, delete the spools that a power failure left behind: their snapshots contain every Secret.
+    First delete the spools that a power failure left behind: their snapshots contain every Secret.
     Spools that are still in use are spared; the command that uses a spool holds a lock on it.
     """
     Spool(parent)  # creates the directory

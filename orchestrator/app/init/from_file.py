@@ -30,7 +30,9 @@ async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]
         case HostFileKind.ANSIBLE:
             return read_ansible(path, text, name, use_ansible_inventory=True)
         case HostFileKind.KUBECONFIG:
-            return await _draft_from_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
+            return await _draft_from_api(path, name), (
+                "the SSH user: set `user` under `defaults`, unless your ssh_config has it",
+            )
         case HostFileKind.TERRAFORM:
             draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION)
             return with_absolute_paths(draft, path.parent), ()

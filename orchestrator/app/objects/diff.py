@@ -42,9 +42,9 @@ def diff_stores(
 def compare_objects(before: ObjectStore, after: ObjectStore, keys: EncryptionKeys) -> tuple[ResourceCost, ...]:
     """Return the objects that were created, changed or deleted between two snapshots, by resource and namespace."""
     indexer = _ChecksumIndexer(keys)
-    before.read(indexer)
+    before.scan(indexer)
     comparison = KeyComparison(indexer.index, after.prefix.decode("utf-8", "replace"), 0, all_names=True)
-    after.read(_ChecksumComparer(comparison, keys))
+    after.scan(_ChecksumComparer(comparison, keys))
     return comparison.result(0)[1]
 
 
@@ -84,7 +84,7 @@ def _decode_selected(
     if not object_keys:
         return {}
     collector = _ObjectCollector(prefix, object_keys)
-    store.read(collector)
+    store.scan(collector)
     return {decoded.key: decoded for decoded in decode_objects(collector.objects, keys, secrets=True)}
 
 

@@ -24,9 +24,9 @@ async def diagnose_cluster(
 ) -> tuple[checking.PreflightResult, Diagnosis]:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding, not an error.
 
-    ``take_over`` is the id of an unfinished run that a restore would replace, or is empty. ``identity`` is the key file
-    that decrypts the snapshot, and is only repeated in the suggested command. With ``compare_data``, the members' data
-    is compared even if the databases are large.
+    ``take_over`` is the id of an unfinished run that a restore would replace, or is empty. With ``compare_data``, the
+    members' data is compared even if the databases are large. ``identity`` is needed only as an option of the next
+    command that the diagnosis suggests.
     """
     facts, metadata, nodes, plan_options = None, b"", None, []
     if snapshot:  # without a snapshot, `check` starts faster by not importing the planner

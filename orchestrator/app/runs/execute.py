@@ -50,7 +50,7 @@ from orchestrator.core.text import join_names, parse_rate
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner
-from orchestrator.engine.transfer import Transfers
+from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command, suggest_retry
 
 
@@ -179,11 +179,13 @@ def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> 
         result.up_at_s = None if earlier.ended_s is None else earlier.ended_s - clock_offset_s
 
 
-def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> Transfers | None:
+def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> TransferManager | None:
     """Create the master-to-master transfers, or return None if the plan has no links between masters."""
     if plan.relay is None or cluster.create_distributor is None:
         return None
-    return Transfers(plan.relay, cluster.create_distributor(plan.relay, bytes_per_s), attempt, cluster.reporter.note)
+    return TransferManager(
+        plan.relay, cluster.create_distributor(plan.relay, bytes_per_s), attempt, cluster.reporter.note
+    )
 
 
 def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:

@@ -1,6 +1,6 @@
 """Create a snapshot on a master, download and verify it, and delete the master's copy.
 
-Each snapshot gets an id and a directory on the master, which records the commands that were run for it. On the laptop,
+Each snapshot gets its own run id, and so its own directory on the master, with a log of each command. On the laptop,
 the snapshot is downloaded into a spool, which is a private directory for temporary files.
 """
 
@@ -48,7 +48,7 @@ class RemoteSnapshotJob:
 
     Attributes:
         directory: The run's directory on the master, in which the snapshot is created.
-        attempt: The id of this invocation, with which the master tags each step's log.
+        attempt: The id of this process's attempt at the run. The master tags each step's log with it.
     """
 
     cluster: Cluster
@@ -133,7 +133,10 @@ async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> A
 
 
 async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
-    """Take a member's snapshot into the spool's file ``name``, and return its facts. Raises SnapshotJobError."""
+    """Take a snapshot on the host that ``facts`` describes, and download it to the spool's part file for ``name``.
+
+    ``run`` names the working directory on the host. Raises SnapshotJobError.
+    """
     script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
     async with remote_snapshot_job(cluster, facts, run) as job:
         await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))

@@ -21,7 +21,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
             "etcd-prefix",
             "",
             f"the API servers use different --etcd-prefix values, so two clusters share this etcd: {users}",
-            "name only the API servers of one cluster; a restore changes the data of both",
+            "a restore rewinds both clusters; to accept that, keep only one cluster's API servers in the inventory",
         )
     master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
     ports = {
@@ -35,19 +35,19 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
                 "etcd-servers",
                 name,
                 f"its API server uses {', '.join(foreign_urls)}, which is not a master of the inventory",
-                "name every etcd host under `masters`; if it is their load balancer: --override etcd-servers",
+                "list every etcd host under `masters`; if this URL is a load balancer: --override etcd-servers",
                 can_override=True,
             )
         elif _uses_other_ports(facts, ports):
             what = f"its API server uses {', '.join(facts.api.etcd_servers)}, but the members serve other ports"
-            remedy = "find the etcd that it uses; if that is a proxy for these members: --override etcd-servers"
+            remedy = "find out what listens there; if it is a proxy for the members: --override etcd-servers"
             yield block("etcd-servers", name, what, remedy, can_override=True)
     if overrides := sorted({text for facts in servers.values() for text in facts.api.etcd_overrides}):
         yield warn(
             "etcd-overrides",
             "",
             f"the API servers keep some objects in another etcd, which is not in the snapshot: {', '.join(overrides)}",
-            "that etcd keeps its present data; for events, no more is needed",
+            "a restore leaves that etcd alone; if it holds only events, no action is needed",
         )
 
 

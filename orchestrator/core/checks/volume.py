@@ -181,7 +181,7 @@ def _check_image_gc(host: Host, facts: HostFacts, needed: Mapping[str, int]) -> 
     ``needed`` has the number of bytes that the restore will write, by device.
     """
     disk, threshold = facts.machine.image_disk, facts.machine.image_gc_percent
-    if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.part for pod in facts.pods):
+    if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.component for pod in facts.pods):
         return
     percent = 100 - 100 * (disk.free_bytes - needed.get(disk.device, 0)) // disk.total_bytes
     if percent >= threshold:

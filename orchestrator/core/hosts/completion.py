@@ -112,7 +112,7 @@ def kubeconfig_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     if host.paths.kubeconfig != Paths().kubeconfig:
         return (host.paths.kubeconfig,)
     flags = dict(
-        flag for pod in facts.pods if pod.part is ControlPlaneComponent.CONTROLLER_MANAGER for flag in pod.flags
+        flag for pod in facts.pods if pod.component is ControlPlaneComponent.CONTROLLER_MANAGER for flag in pod.flags
     )
     others = ("/etc/kubernetes/super-admin.conf", flags.get("kubeconfig", ""), "/root/.kube/config")
     return (host.paths.kubeconfig, *filter(is_host_path, others))

@@ -23,11 +23,11 @@ def format_requirements(pods: Iterable[StaticPod]) -> str:
     """
     lines = [f"kubeconfig {KUBELET_KUBECONFIG}"]
     for pod in pods:
-        if pod.part is None:
+        if pod.component is None:
             continue
         lines += [f"file {path}" for path in pod.files]
         lines += [f"image {image} {qualified_image_name(image)}" for image in pod.images]
-        if pod.part is not ControlPlaneComponent.ETCD:
+        if pod.component is not ControlPlaneComponent.ETCD:
             lines += _certificate_lines(pod)
     return "\n".join(dict.fromkeys(lines))
 
@@ -66,7 +66,7 @@ def etcd_binary_values(etcd: EtcdConfig, binary_path: str, *, is_supplied: bool)
 def components_using(path: str, pods: Iterable[StaticPod]) -> str:
     """Return the names of the control plane components that use this file or image, for a message."""
     users = [pod for pod in pods if path in (*pod.files, *pod.images, *(value for _, value in pod.flags))]
-    return " and ".join(dict.fromkeys(pod.part or pod.name for pod in users)) or "kubelet"
+    return " and ".join(dict.fromkeys(pod.component or pod.name for pod in users)) or "kubelet"
 
 
 FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}

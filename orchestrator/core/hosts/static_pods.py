@@ -26,7 +26,7 @@ class StaticPod:
 
     Attributes:
         path: The path of the manifest.
-        part: The component that the pod runs; None if the pod is not part of this control plane.
+        component: The component that the pod runs; None if the pod is not part of this control plane.
         flags: The name and value of each flag of the component's container. For a pod without a component, these are
             the first container's flags. Paths are translated to paths on the host.
         ports: The ports that the pod uses on the host's network.
@@ -36,7 +36,7 @@ class StaticPod:
     """
 
     path: str
-    part: ControlPlaneComponent | None = None
+    component: ControlPlaneComponent | None = None
     name: str = ""
     namespace: str = ""
     images: tuple[str, ...] = ()
@@ -52,7 +52,7 @@ class StaticPod:
         return posixpath.basename(self.path)
 
 
-def manifest_names(pods: Iterable[StaticPod], *parts: ControlPlaneComponent) -> tuple[str, ...]:
+def manifest_names(pods: Iterable[StaticPod], *components: ControlPlaneComponent) -> tuple[str, ...]:
     """Return the file names of the manifests of these components, in the order of the components."""
     all_pods = tuple(pods)
-    return tuple(dict.fromkeys(pod.file for part in parts for pod in all_pods if pod.part is part))
+    return tuple(dict.fromkeys(pod.file for component in components for pod in all_pods if pod.component is component))

@@ -58,7 +58,7 @@ class AidedStrategy:
         question = "the file has this sha256, and is synced to disk"
         return query_script("stage/is_received.sh", values, question, timeouts.HASH_S)
 
-    def keep_step(self, master: Master) -> Step:
+    def keep_old_data_step(self, master: Master) -> Step:
         """Return the step that moves the old data aside and leaves a copy in its place."""
         return script_step(
             StepName.KEEP_COPY,

@@ -80,12 +80,13 @@ def _is_self_contained(master: Master) -> bool:
     facts, etcd = master.facts, master.etcd
     member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
     return _are_local(facts.api.etcd_servers, member_address, url_port(etcd.client_url), facts) and all(
-        _are_local(_api_server_urls(part, facts), facts.api.address, facts.api.port, facts) for part in CONTROLLERS
+        _are_local(_api_server_urls(component, facts), facts.api.address, facts.api.port, facts)
+        for component in CONTROLLERS
     )
 
 
-def _api_server_urls(part: ControlPlaneComponent, facts: HostFacts) -> Sequence[str]:
-    flags = dict(flag for pod in facts.pods if pod.part is part for flag in pod.flags)
+def _api_server_urls(component: ControlPlaneComponent, facts: HostFacts) -> Sequence[str]:
+    flags = dict(flag for pod in facts.pods if pod.component is component for flag in pod.flags)
     if "master" in flags:  # --master overrides the kubeconfig
         return [flags["master"]]
     return [url for path, url in facts.needs.servers if path == flags.get("kubeconfig")]

@@ -163,7 +163,7 @@ class ManualStrategy:
         question = "the snapshot is the right one, and the data restored from it is complete"
         return query_script("stage/is_staged.sh", values, question, timeouts.HASH_S)
 
-    def keep_step(self, master: Master) -> Step:
+    def keep_old_data_step(self, master: Master) -> Step:
         """Return the step that moves the old data aside."""
         return script_step(
             StepName.KEEP_ASIDE,

@@ -194,7 +194,7 @@ class RestorePlanner:
     def _keep(self) -> Phase:
         return make_phase(
             PhaseName.KEEP,
-            tuple(self.strategy.keep_step(master) for master in self.masters),
+            tuple(self.strategy.keep_old_data_step(master) for master in self.masters),
             requires=probe_all(self.machines, self.services.held_query),
             barrier=probe_all(self.masters, set_aside_query),
         )

@@ -54,7 +54,7 @@ class Strategy(Protocol):
         """Return the query that checks that the preparation is complete."""
         ...
 
-    def keep_step(self, master: Master) -> Step:
+    def keep_old_data_step(self, master: Master) -> Step:
         """Return the step that sets the old data aside."""
         ...
 
@@ -67,7 +67,10 @@ class Strategy(Protocol):
         ...
 
     def committed_query(self, master: Master) -> Script:
-        """Return a query like ``in_place_query`` that also passes once the restore has allowed etcd to start."""
+        """Return the query that checks that the commit steps are done.
+
+        Unlike ``in_place_query``, it still passes after etcd has started on the restored data.
+        """
         ...
 
     def steps_after_proof(self, master: Master) -> Iterable[Step]:

@@ -4,12 +4,14 @@
 #   program         an etcd binary of the version that wrote the data
 #   name            the member's name, which etcd writes into the data
 #   wal             the separate WAL directory, if any
-#   log             the name of the last WAL file; SHA256 is its hash when the laptop read it
+#   log             the name of the last WAL file
+#   sha256          the hash that this file had when `offset` and `record` were computed
 #   offset          where the valid records in LOG end; any bytes after that are a partly written record
-#   record          a record in base64 that marks the newest entries as committed; written to the copy of LOG at OFFSET
+#   record          a record in base64 to write at OFFSET in the copy. It marks the newest entries as committed, because
+#                   etcd would otherwise drop them
 #   seconds         how long replaying the WAL may take
 #   quota           etcd's --quota-backend-bytes
-#   RUN/safety.db   the snapshot
+# The result is safety.db in the run's directory.
 {% include "host/lib/member_files.sh" %}
 {% include "host/lib/throwaway_etcd.sh" %}
 {% include "host/lib/seal_database.sh" %}
@@ -17,7 +19,7 @@ result=$STATE/$RUN/safety.db
 if [ -e "$result" ]; then exit 0; fi
 enter_work_directory "$STATE/$RUN/salvage"
 
-# Follow symbolic links: through a link in the copy, etcd would write to the original.
+# The copy must contain no symbolic links (cp -L), or etcd would write to the original files through them.
 if [ -z "$wal" ] && [ -L "$member/wal" ]; then wal=$(readlink -f "$member/wal"); fi
 before=$(list_old "$member" "$wal") || { echo "cannot list $member"; exit 1; }
 cp -RL --preserve=mode,timestamps --reflink=auto "$member" "$folder/member" || exit 1

@@ -27,7 +27,7 @@ from orchestrator.core.model.plan import Push
 from orchestrator.core.transfer import chains
 from orchestrator.core.transfer.relay import Link, Relay, TransferCompression
 from orchestrator.engine import transfer as transfer_module
-from orchestrator.engine.transfer import Transfers
+from orchestrator.engine.transfer import TransferManager
 from orchestrator.ports import PushSource
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name
@@ -91,15 +91,15 @@ class RelaySite:
         end = self.remotes[name].relay_host()
         return replace(end, functions=f"{end.functions}\n{self.hostile.get(name, '')}")
 
-    def transfers(self, attempt: str = FIRST, *, relay: Relay | None = None, limit: float = 0) -> Transfers:
+    def transfers(self, attempt: str = FIRST, *, relay: Relay | None = None, limit: float = 0) -> TransferManager:
         relay = relay or Relay(packing=TransferCompression.ZSTD, links=self.links)
         carrier = SshFileDistributor(
             {name: partial(self.end, name) for name in self.remotes}, relay, BandwidthLimit(limit)
         )
-        return Transfers(relay, carrier, attempt, self.notes.append)
+        return TransferManager(relay, carrier, attempt, self.notes.append)
 
     async def bring(
-        self, transfers: Transfers, source: PushSource, names: tuple[str, ...] = NAMES
+        self, transfers: TransferManager, source: PushSource, names: tuple[str, ...] = NAMES
     ) -> dict[str, ActionOutcome]:
         sha256 = await source.sha256(source.size_bytes)
 

@@ -112,14 +112,16 @@ def cluster(*, apart: bool) -> tuple[Inventory, dict[str, HostFacts]]:
     tool = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.25")
     units = {"etcd.service": "active"} | ({} if apart else {"kublr-kubelet.service": "active"})
     overrides = (
-        {"pods": (), "is_installed": False} if apart else {"pods": tuple(pod for pod in PODS if pod.part != "etcd")}
+        {"pods": (), "is_installed": False}
+        if apart
+        else {"pods": tuple(pod for pod in PODS if pod.component != "etcd")}
     )
     facts_by_host = {
         name: altered(facts, tools=(tool,), units=units, **overrides) for name, facts in facts_by_host.items()
     }
     if apart:
         inventory = inventory.model_copy(update={"hosts": (*inventory.hosts, API)})
-        pods = tuple(pod for pod in PODS if pod.part != "etcd")
+        pods = tuple(pod for pod in PODS if pod.component != "etcd")
         facts_by_host["api-1"] = altered(
             HostFacts("api-1"), units={"kubelet.service": "active"}, systemd=True, pods=pods
         )

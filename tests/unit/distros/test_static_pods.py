@@ -13,7 +13,7 @@ from tests.unit.distros.recordings import host
 
 def read(files: dict[str, str], **facts: str) -> tuple[dict[str, ControlPlaneComponent | None], tuple[Finding, ...]]:
     pods, findings = read_pods(host(), pod_facts(files) | facts)
-    return {pod.file: pod.part for pod in pods}, findings
+    return {pod.file: pod.component for pod in pods}, findings
 
 
 def container(text: str) -> str:

@@ -126,7 +126,9 @@ def test_expired_kubelet_certificate_on_worker_warns():
 )
 def test_api_login_falls_back_or_is_reported_missing(logins, kubeconfig, severity, message):
     pods = tuple(
-        replace(pod, flags=(("kubeconfig", MANAGER),)) if pod.part is ControlPlaneComponent.CONTROLLER_MANAGER else pod
+        replace(pod, flags=(("kubeconfig", MANAGER),))
+        if pod.component is ControlPlaneComponent.CONTROLLER_MANAGER
+        else pod
         for pod in PODS
     )
     facts = master(pods=pods, needs=StartRequirements(logins=logins))
