@@ -63,12 +63,11 @@ check: $(VENV_READY)
 test: check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
 
-# Two cores can run one cluster at a time. Only the lab is idle enough for other tests to run in parallel.
+# Two cores can run one cluster at a time, and nothing beside it: a starved host fails the product's health checks.
 # The hosts of an interrupted run restart with Docker, and would slow this run until its timeouts expire.
 e2e: e2e-prepare
 	@$(MAKE) --no-print-directory $(PUBLISH_READY) real-down lab-down
-	@$(MAKE) --no-print-directory --jobs=2 lab-test e2e-machine
-	@$(MAKE) --no-print-directory real-kubeadm real-kublr real-external-etcd
+	@$(MAKE) --no-print-directory --jobs=1 e2e-machine lab-test real-kubeadm real-kublr real-external-etcd
 
 lint: $(VENV_READY)
 	.venv/bin/ruff check .
