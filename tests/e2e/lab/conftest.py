@@ -24,6 +24,11 @@ KEYS, VALUE_BYTES = 5000, 3000  # 20 MB
 Change = Callable[[Any], object]
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Run the systemd tests last: they convert the lab, and any test after them waits a minute for its rebuild."""
+    items.sort(key=lambda item: item.path == Path(__file__).with_name("test_systemd.py"))
+
+
 def small_snapshot() -> Path:
     return make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES)
 
