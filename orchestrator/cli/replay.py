@@ -27,7 +27,7 @@ commands = typer.Typer()
 
 @commands.command("replay")
 def replay(
-    base: Annotated[str, typer.Argument(metavar="BASE", help="The snapshot to start from: a file or a URL.")],
+    base: Annotated[str, typer.Argument(metavar="BASE", help="The base snapshot, in any form that `restore` accepts.")],
     at: Annotated[str, typer.Option("--at", metavar="POINT", help="Revision, time, end, before:KIND/NAME.")],
     to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create.")],
     inventory: options.OptionalInventory = None,

@@ -9,7 +9,6 @@ key file.
 from __future__ import annotations
 
 import io
-import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
@@ -22,7 +21,6 @@ from orchestrator.errors import UsageError, suggest_external
 MAGIC_PREFIXES = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
 """The first bytes of an encrypted file, in the binary and in the ASCII-armored format."""
 _SECRET_KEY_PREFIX = "AGE-SECRET-KEY-"  # noqa: S105 - a prefix, not a secret
-_PUBLIC_KEY_PREFIXES = ("age1", "ssh-")
 _PUBLIC_KEY = re.compile(r"(age1[0-9a-z]+|ssh-[0-9a-z]+ [A-Za-z0-9+/]+={0,2})(?=\s|$)")
 """Matches a public key, without the comment that may follow an SSH key."""
 _PEM_START = re.compile(r"-----BEGIN [A-Z ]+-----")
@@ -68,8 +66,7 @@ def _is_key_text(argument: str) -> bool:
     """Return whether an argument holds keys instead of naming a file. Error messages quote only file names."""
     if _SECRET_KEY_PREFIX in argument or "PRIVATE KEY-----" in argument:
         return True
-    has_key = any(line.startswith(_PUBLIC_KEY_PREFIXES) for line in _key_lines(argument).values())
-    return has_key and not os.path.exists(argument)  # noqa: PTH110 - Path.exists raises for a long key
+    return any(_PUBLIC_KEY.match(" ".join(line.split())) for line in argument.splitlines())
 
 
 def _parse_recipient(key: str, origin: str) -> Any:

@@ -56,6 +56,8 @@ def test_every_key_in_an_argument_or_a_file_counts(key: tuple[Path, str], tmp_pa
     Path("ssh-keys.txt").write_text(text)
     for argument in (text, "\n".join(keys), "ssh-keys.txt"):
         assert age.read_public_keys([argument]) == keys
+    Path(keys[0]).write_text(keys[1])
+    assert age.read_public_keys([keys[0]]) == keys[:1], "a file must not replace the key that it is named after"
 
 
 def test_secret_key_is_refused_as_recipient_and_not_printed(key: tuple[Path, str], tmp_path: Path) -> None:
