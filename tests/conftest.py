@@ -2,13 +2,13 @@
 
 import os
 import signal
-from pathlib import Path
 from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.support.screens import clock, printed  # noqa: F401 - fixtures
+from tools import programs
 
 pytest.register_assert_rewrite("tests.e2e.lab.scene")
 
@@ -17,7 +17,7 @@ pytest.register_assert_rewrite("tests.e2e.lab.scene")
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 os.umask(0o022)  # tests compare the modes of files
-os.environ["PATH"] += f":/usr/sbin:/sbin:{Path(__file__).parents[1] / '.cache/programs/bin'}"
+os.environ["PATH"] = programs.search_path()
 
 # Use the same examples in every run, however busy the machine is. `make fuzz` searches for new ones.
 settings.register_profile(

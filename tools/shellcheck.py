@@ -20,6 +20,7 @@ from orchestrator.core.model.script_header import parse_header
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import KUBLR
 from tests.support import builders
+from tools import programs
 
 EXPORTED_VARIABLES = ("STATE", "RUN", "ATTEMPT", "STEP")
 """The variables that `act.sh` exports to every action."""
@@ -63,6 +64,11 @@ def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
 
 def main() -> int:
     """Run shellcheck and return its exit status."""
+    try:
+        (shellcheck,) = programs.provide("shellcheck")
+    except programs.MissingProgramError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
     templates = read_templates()
     with tempfile.TemporaryDirectory() as directory:
         texts = {name: with_values(text) for name, text in Scripts(templates).items()}
@@ -73,9 +79,7 @@ def main() -> int:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
         options = ("--shell=dash", "--severity=warning", "--format=gcc")
-        return subprocess.run(
-            [Path(sys.executable).with_name("shellcheck"), *options, *texts], cwd=directory, check=False
-        ).returncode
+        return subprocess.run([shellcheck, *options, *texts], cwd=directory, check=False).returncode
 
 
 if __name__ == "__main__":

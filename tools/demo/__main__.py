@@ -20,6 +20,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tools import programs
 from tools.demo import cluster, hosts
 from tools.demo.host import init
 from tools.demo.paths import hosts_directory, quoted, remove_hosts_directory
@@ -182,11 +183,12 @@ def main() -> int:
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(directory / "cache/python"))
     try:
         _require_linux()
+        programs.provide_etcd()
         with _lock_directory(directory):
             status = _run_scenario(_scenario_argv(arguments, directory))
             _finish(directory, status, keep=arguments.keep, took_s=time.monotonic() - started_s)
             return status
-    except NotPossibleError as error:
+    except (NotPossibleError, programs.MissingProgramError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 64
 

@@ -13,13 +13,14 @@ from pathlib import Path
 
 import asyncssh
 
+from tools import programs
 from tools.demo import hosts
 from tools.demo.certificates import CertificateAuthority
 from tools.demo.hosts import BIN_DIRECTORY, INTERPRETER, STANDINS, Host, Site, host_path
-from tools.demo.paths import is_plain
 
 DATA = "/mnt/master-pd/etcd"
 CERTIFICATES = "/etc/kubernetes/pki"
+ETCD_DIRECTORY = "/opt/demo/etcd"
 API_PORT = 6443
 TEMPLATES = hosts.TESTS / "e2e/lab/node"
 KUBERNETES_OBJECTS = hosts.TESTS / "support/kubernetes_objects.py"
@@ -155,20 +156,28 @@ def _write_cluster_files(site: Site, host: Host, ca: CertificateAuthority) -> No
             ca.issue(host_path(site, host, f"{CERTIFICATES}/{stem}"), names)
 
 
+def _etcd_version() -> str:
+    return programs.etcd_version(programs.provide_etcd())
+
+
 def _write_images(site: Site, host: Host) -> None:
-    directory = "/var/lib/docker/images/etcd_3.5.1"
+    directory = f"/var/lib/docker/images/etcd_{_etcd_version()}"
     bin_directory = host_path(site, host, f"{directory}/bin")
     bin_directory.mkdir(parents=True)
     shutil.copy2(STANDINS / "etcd-pod", bin_directory)
-    for name in ("etcd", "etcdctl", "etcdutl"):
-        if is_plain(hosts.ETCD_BINARIES):
-            (bin_directory / name).symlink_to(hosts.ETCD_BINARIES / name)
-        else:  # the product looks for etcdctl beside the running etcd's real path, which must have no blanks
-            shutil.copy2(hosts.ETCD_BINARIES / name, bin_directory)
+    # The product runs only what root alone can change. In a user namespace, this machine's /usr belongs to nobody,
+    # so the binaries must really be in a directory of the host's own.
+    etcd_directory = site.on_host(host, ETCD_DIRECTORY)
+    host_path(site, host, ETCD_DIRECTORY).mkdir(mode=0o755)
+    for name in programs.ETCD_PROGRAMS:
+        copy = host_path(site, host, f"{ETCD_DIRECTORY}/{name}")
+        shutil.copyfile(programs.provide_etcd() / name, copy)
+        copy.chmod(0o755)
+        (bin_directory / name).symlink_to(f"{etcd_directory}/{name}")
     image: Mapping[str, object] = {
         "entrypoint": ["/usr/local/bin/etcd-pod"],
         "mounts": {"/usr/local/bin": site.on_host(host, f"{directory}/bin")},
-        "shows": [str(hosts.ETCD_BINARIES)],
+        "shows": [etcd_directory],
     }
     _write(site, host, f"{directory}/image.json", json.dumps(image))
 
@@ -203,7 +212,7 @@ def _write_manifests(site: Site, host: Host) -> None:
         "kublr-lab": "kublr-demo",
     }
     for template in TEMPLATES.glob("*.manifest"):
-        text = template.read_text()
+        text = re.sub(r"image: etcd:\S+", f"image: etcd:{_etcd_version()}", template.read_text())
         for name, value in values.items():
             text = text.replace(name, value)
         _write(

@@ -16,7 +16,7 @@ def snapshot_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return snapshots.make_snapshot(directory, keys=KEYS, value_bytes=VALUE_BYTES)
 
 
-@pytest.fixture(scope="package", params=[snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
+@pytest.fixture(scope="package", params=snapshots.EVERY_VERSION)
 def version(request: pytest.FixtureRequest) -> str:
     """Each version of etcd in turn."""
     return str(request.param)

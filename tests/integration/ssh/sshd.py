@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.ports import free_ports
+from tools.programs import UNPACKED
 
-UNPACKED_BINARIES = Path(__file__).parents[3] / ".cache/programs/bin"
 CONFIG = """
 ListenAddress 127.0.0.1
 Port {port}
@@ -118,7 +118,7 @@ class Sshd:
 
     def _path(self) -> str:
         """Return the PATH of a login."""
-        system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED_BINARIES}"
+        system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED}"
         if os.getuid() == 0:
             return system
         (self.directory / "bin").mkdir(exist_ok=True)

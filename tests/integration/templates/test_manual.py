@@ -30,7 +30,7 @@ def facts(snapshot: Path) -> SnapshotFacts:
 
 
 @ONE_SHELL
-@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", snapshots.EVERY_VERSION)
 def test_placed_data_serves_snapshot_with_predicted_id(
     host: FakeHost, snapshot: Path, facts: SnapshotFacts, version: str
 ) -> None:

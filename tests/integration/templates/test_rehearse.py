@@ -30,7 +30,7 @@ def upload_binaries(host: FakeHost) -> tuple[str, ...]:
     return snapshots.ETCD.name, snapshots.ETCDUTL.name
 
 
-@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", snapshots.EVERY_VERSION)
 @ONE_SHELL
 def test_master_uses_binaries_of_its_own_etcd(host: FakeHost, version: str, tmp_path: Path) -> None:
     tools, directory = snapshots.tools_of(version), tmp_path / "bin"

@@ -114,7 +114,7 @@ class Cluster:
         return int(json.loads(snapshots.hash_kv(self.contact).body)["header"]["revision"])
 
 
-@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", snapshots.EVERY_VERSION)
 @ONE_SHELL
 def test_rejoined_member_has_same_data_as_others(host: FakeHost, version: str) -> None:
     """The member then starts with its own configuration, which declares a new cluster."""

@@ -41,7 +41,7 @@ def fingerprints(directory: Path) -> dict[str, tuple[int, int, int, bytes]]:
     }
 
 
-@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", snapshots.EVERY_VERSION)
 @ONE_SHELL
 def test_salvage_has_every_acknowledged_write(host: FakeHost, version: str) -> None:
     tools = snapshots.tools_of(version)
