@@ -1,6 +1,7 @@
 """Bad input gives one `error:` line, one `next:` line and the right exit code, and changes nothing on any host.
 
-Most cases request and confirm a complete restore, so a missing check would be noticed.
+Most cases request and confirm a complete restore, so a missing check would be noticed. Input that is refused without
+a host (options, inventories, snapshots) is tested in the cheaper tiers.
 """
 
 from __future__ import annotations
@@ -49,26 +50,13 @@ class Context:
     folder: Path
     inventory: Callable[[Callable[[Document], object]], Path]
 
-    def restore(self, inventory: Path | None = None, snapshot: Path | None = None) -> tuple[str | Path, ...]:
+    def restore(self, inventory: Path | None = None) -> tuple[str | Path, ...]:
         """Return the arguments of a restore that only a preflight check can stop."""
-        where = ("-i", inventory or self.lab.inventory, "--snapshot", snapshot or self.backup.path)
+        where = ("-i", inventory or self.lab.inventory, "--snapshot", self.backup.path)
         return ("restore", *where, "--override", "quorum-healthy", "--confirm", "lab")
 
     def with_inventory(self, change: Callable[[Document], object]) -> tuple[str | Path, ...]:
         return self.restore(self.inventory(change))
-
-    def with_text(self, old: str, new: str) -> tuple[str | Path, ...]:
-        """Return restore arguments with an inventory edited as text, for input that a YAML writer cannot produce."""
-        text = self.inventory(lambda _: None).read_text()
-        assert old in text
-        path = self.folder / "edited.yml"
-        path.write_text(text.replace(old, new, 1))
-        return self.restore(path)
-
-    def with_snapshot(self, change: Callable[[bytes], bytes]) -> tuple[str | Path, ...]:
-        path = self.folder / "changed.db"
-        path.write_bytes(change(self.backup.path.read_bytes()))
-        return self.restore(snapshot=path)
 
     @contextlib.contextmanager
     def shell(self, host: str, prepare: str, undo: str) -> Iterator[None]:
@@ -105,11 +93,6 @@ class Case:
 
 def master(document: Document, name: str) -> Document:
     return document["masters"]["hosts"][name]
-
-
-def flip_byte(content: bytes) -> bytes:
-    middle = len(content) // 2
-    return content[:middle] + bytes([content[middle] ^ 1]) + content[middle + 1 :]
 
 
 def block_ssh(ctx: Context) -> contextlib.AbstractContextManager[object]:
@@ -154,41 +137,6 @@ def apply_stale_plan(ctx: Context) -> Words:
     return ("apply", plan, "-i", inventory, "--confirm", "lab")
 
 
-FLAGS = [
-    Case("no command of that name", 64, ("restroe",), lambda ctx: ("restroe", *ctx.restore()[1:])),
-    Case("unknown flag", 64, ("--force",), lambda ctx: (*ctx.restore(), "--force")),
-    Case("missing flag", 64, ("--snapshot",), lambda ctx: ("plan", "-i", ctx.lab.inventory)),
-    Case("unknown strategy", 64, ("magic",), lambda ctx: (*ctx.restore(), "--strategy", "magic")),
-    Case("no inventory there", 64, ("gone.yml",), lambda ctx: ctx.restore(ctx.folder / "gone.yml")),
-    Case("no snapshot there", 64, ("gone.db",), lambda ctx: ctx.restore(snapshot=ctx.folder / "gone.db")),
-    Case("no plan there", 64, ("gone.plan",), lambda ctx: ("apply", "gone.plan", "-i", ctx.lab.inventory)),
-    Case("no such run", 64, (THEIR_RUN,), lambda ctx: ("status", "-i", ctx.lab.inventory, THEIR_RUN)),
-]
-INVENTORY = [
-    Case("unknown key", 64, ("usr", "user"), lambda ctx: ctx.with_inventory(lambda d: d["defaults"].update(usr="ops"))),
-    Case("key twice", 64, ("format",), lambda ctx: ctx.with_text("format: 1\n", "format: 1\nformat: 1\n")),
-    Case("address twice", 64, (SECOND,), lambda ctx: ctx.with_inventory(
-        lambda doc: master(doc, SECOND).update(address=master(doc, FIRST)["address"]))),
-    Case("host twice", 64, ("2 faults",), lambda ctx: ctx.with_inventory(
-        lambda doc: doc["workers"]["hosts"].update({FIRST: {"address": "192.0.2.9"}}) or doc["masters"]["hosts"].update(
-            {"worker-1": {"address": "192.0.2.10"}}))),
-    Case("a number in base 60", 64, ("port",), lambda ctx: ctx.with_text("key:", "port: 2:22\n  key:")),
-    Case("an octal number", 64, ("port",), lambda ctx: ctx.with_text("key:", "port: 022\n  key:")),
-    Case("a no that is false", 64, ("cluster",), lambda ctx: ctx.with_text("cluster: lab", "cluster: no")),
-    Case("no YAML", 64, ("edited.yml",), lambda ctx: ctx.with_text("policies:", "policies: {")),
-]  # fmt: skip
-SNAPSHOT = [
-    Case("empty", 3, ("empty",), lambda ctx: ctx.with_snapshot(lambda _: b"")),
-    Case("truncated", 3, ("truncated",), lambda ctx: ctx.with_snapshot(lambda whole: whole[: len(whole) // 2])),
-    Case("a flipped byte", 3, ("sha256",), lambda ctx: ctx.with_snapshot(flip_byte)),
-    Case("no trailer", 3, ("sha256",), lambda ctx: ctx.with_snapshot(lambda whole: whole[:-32])),
-    Case(
-        "no etcd database",
-        3,
-        ("not an etcd database",),
-        lambda ctx: ctx.with_snapshot(lambda _: b"# notes\n" * 9000),
-    ),
-]
 CONNECTIVITY = [
     Case("nobody listens", 4, (SECOND,), lambda ctx: ctx.with_inventory(
         lambda doc: master(doc, SECOND).update(port=2222))),
@@ -224,16 +172,14 @@ CHECKS = [
          copied_manifests("sed -i 's|^    args:|&\\n    - --wal-dir=/mnt/wal|' {}")),
     Case("a healthy quorum", 3, ("quorum",), lambda ctx: tuple(
         word for word in ctx.restore() if word not in ("--override", "quorum-healthy"))),
-    Case("no policy for volumes", 3, ("volumes",), lambda ctx: ctx.with_inventory(
-        lambda doc: doc["policies"].pop("volumes"))),
 ]  # fmt: skip
-CONFIRMATION = [
+RUNS = [
     Case("held by somebody else", 11, (SECOND, THEIR_RUN, THEIR_LAPTOP), Context.restore, claimed),
     Case("nobody to ask", 5, ("confirmed",), lambda ctx: ctx.restore()[:-2]),
-    Case("another cluster's name", 5, ("prod",), lambda ctx: (*ctx.restore()[:-1], "prod")),
+    Case("no such run", 64, (THEIR_RUN,), lambda ctx: ("status", "-i", ctx.lab.inventory, THEIR_RUN)),
     Case("a stale plan", 5, ("stale", FIRST, "manifest"), apply_stale_plan, copied_manifests("true {}")),
 ]
-CASES = [*FLAGS, *INVENTORY, *SNAPSHOT, *CONNECTIVITY, *CHECKS, *CONFIRMATION]
+CASES = [*CONNECTIVITY, *CHECKS, *RUNS]
 
 
 @pytest.fixture(scope="module")
@@ -259,10 +205,3 @@ def test_bad_input_is_rejected_without_changes(case: Case, ctx: Context, untouch
             assert name in ended.error, f"{name!r} is not named:\n{ended}"
         assert re.search(r"^next: ", ended.err, re.MULTILINE) is None or ended.next_step.startswith(COMMANDS)
         assert before.changed_files(traces.record_files(ctx.lab)) == []
-
-
-def test_unhashed_can_be_overridden(ctx: Context) -> None:
-    """A copied database has no trailing sha256. This is the only snapshot defect that an operator may override."""
-    restore = ctx.with_snapshot(lambda whole: whole[:-32])
-    planned = ctx.laptop.run("plan", *restore[1:-2], "--override", "unhashed")
-    assert planned.code == 0, planned
