@@ -1,26 +1,20 @@
-"""Install Ansible's prerequisites: ansible-core on this machine, and Python on every host."""
+"""Install Python, which Ansible needs, on the lab's hosts."""
 
 from __future__ import annotations
 
 import io
 import subprocess
-import sys
 import tarfile
 from collections.abc import Iterable
 from pathlib import PurePosixPath
 
 from tests.e2e.lab.commands import each, run
-from tests.e2e.lab.hosts import MASTERS, Host
+from tests.e2e.lab.hosts import Host
 from tests.e2e.lab.lab import POD_IMAGES, Lab
-from tests.e2e.real.hosts import Machines
-from tools.bench.outage_variants import ANSIBLE
 
 
-def install(lab: Lab | Machines, hosts: Iterable[Host] = MASTERS) -> None:
-    """Install ansible-core and the hosts' Python if they are missing."""
-    if not (ANSIBLE / "bin" / "ansible-playbook").exists():
-        run([sys.executable, "-m", "venv", str(ANSIBLE)])
-        run([str(ANSIBLE / "bin" / "pip"), "install", "--quiet", "--disable-pip-version-check", "ansible-core"])
+def install(lab: Lab, hosts: Iterable[Host]) -> None:
+    """Install Python on the hosts that lack it."""
     without_python = [
         host for host in hosts if not lab.succeeds(host.name, ["python3", "-c", "import ssl, json, hashlib"])
     ]
@@ -29,12 +23,7 @@ def install(lab: Lab | Machines, hosts: Iterable[Host] = MASTERS) -> None:
         each(without_python, lambda host: _install(lab, host, python))
 
 
-def version() -> str:
-    """Return the version of ansible-core as it prints it."""
-    return run([str(ANSIBLE / "bin" / "ansible"), "--version"]).splitlines()[0]
-
-
-def _install(lab: Lab | Machines, host: Host, python: bytes) -> None:
+def _install(lab: Lab, host: Host, python: bytes) -> None:
     run(["docker", "cp", "-", f"{lab.container(host.name)}:/"], python)
 
 

@@ -99,7 +99,7 @@ def main() -> int:
             scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             rounds = int(os.environ.get("ROUNDS") or 3)
             load_before = load_average()
-            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene, "none")), rounds)
+            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
         return 1

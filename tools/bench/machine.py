@@ -6,6 +6,8 @@ import os
 import platform
 from pathlib import Path
 
+SNAPSHOTS = Path(__file__).parents[2] / ".lab" / "snapshots"
+"""Generated files are cached here."""
 BYTECODE_ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
 """An environment that allows cached bytecode, as after an installation. Otherwise every start compiles all modules."""
 

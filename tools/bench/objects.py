@@ -19,8 +19,7 @@ from pathlib import Path
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import NAME, ControlPlane
 from tests.support.snapshots import make_snapshot
-from tools.bench.cluster import SNAPSHOTS
-from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
+from tools.bench.machine import BYTECODE_ENVIRONMENT, SNAPSHOTS, describe_machine, load_average
 
 OBJECTS, BALLAST_MB, DIFFERING = 5000, 190, 450_000
 OURS = (sys.executable, "-m", "orchestrator")

@@ -9,8 +9,6 @@ processes ten times a second.
     stopped       from the first exit of a process of the old control plane to the last
     reported      the outage in the product's own report
     outlived      the rounds in which an old API server kept running beside the restored etcd
-
-The ratios for a frozen master compare only the other API servers.
 """
 
 from __future__ import annotations
@@ -22,16 +20,6 @@ from dataclasses import dataclass
 from tests.e2e.real.outage import Summary
 
 OURS, SCRIPTED = "orchestrator", "scripted steps"
-ANSIBLE, HOST_BY_HOST = "Ansible, the same order", "host by host, by force"
-FROZEN, FROZEN_EARLY = "orchestrator, one frozen in start", "orchestrator, one frozen in stop"
-BY_SHORT_NAME = {
-    "scripted": SCRIPTED,
-    "ansible": ANSIBLE,
-    "host-by-host": HOST_BY_HOST,
-    "frozen": FROZEN,
-    "frozen-early": FROZEN_EARLY,
-}
-BASELINES = ("scripted", "ansible", "host-by-host")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +30,6 @@ class Round:
     reported_s: float | None
     seen: Summary
     proof_s: float | None = None
-
-    @property
-    def quorum_s(self) -> float:
-        """The time until a majority of the API servers was back."""
-        return statistics.median_high(self.seen.away.values())
 
     @property
     def stopped_s(self) -> float:
@@ -67,15 +50,7 @@ def ratios(results: Sequence[Round]) -> str:
     def back(name: str) -> float:
         return _median(results, name, lambda result: result.seen.every_server_s)
 
-    def quorum(name: str) -> float:
-        return _median(results, name, lambda result: result.quorum_s)
-
-    measured = {result.variant for result in results}
-    compared = {
-        f"vs-{name}": back(OURS) / back(BY_SHORT_NAME[name]) for name in BASELINES if BY_SHORT_NAME[name] in measured
-    }
-    frozen = [name for name in ("frozen", "frozen-early") if BY_SHORT_NAME[name] in measured]
-    compared |= {f"{name}-vs-undisturbed": quorum(BY_SHORT_NAME[name]) / quorum(OURS) for name in frozen}
+    compared = {"vs-scripted": back(OURS) / back(SCRIPTED)}
     compared["proof-vs-outage"] = _median(results, OURS, lambda result: result.proof_s or 0.0) / back(OURS)
     return "\n".join(f"ratio real-{name}: {ratio:.2f}" for name, ratio in compared.items())
 

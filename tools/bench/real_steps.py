@@ -1,4 +1,4 @@
-"""The steps of a restore of real Kubernetes in the best known order, as shell scripts for SSH and for Ansible.
+"""The steps of a restore of real Kubernetes in the best known order, as shell scripts.
 
 Each step runs on all masters in parallel and finishes everywhere before the next one starts. The exceptions are that
 etcd's leader stops last, and that etcd starts on one master at a time.
@@ -80,20 +80,17 @@ def steps(scene: Scene) -> Steps:
 
 
 def _restore_beside(scene: Scene, host: str) -> str:
-    arguments = restore_arguments(scene, host, SNAPSHOT, _NEW, "--bump-revision", str(BUMP), "--mark-compacted")
-    return f"rm -rf {_NEW} && {TOOL} {' '.join(arguments)}"
-
-
-def restore_arguments(scene: Scene, host: str, snapshot: str, directory: str, *options: str) -> list[str]:
-    """Return the etcdutl arguments that restore one member. The token differs from the old cluster's, as it should."""
+    """Return a script that restores one member. The token differs from the old cluster's, as it should."""
     members = {member["peerURLs"][0]: member["name"] for member in scene.real.etcdctl("member", "list")["members"]}
     peer_url = f"https://{scene.real.machines.addresses[host]}:2380"
-    return [
-        *("snapshot", "restore", snapshot, "--data-dir", directory, "--name", members[peer_url]),
+    arguments = [
+        *("snapshot", "restore", SNAPSHOT, "--data-dir", _NEW, "--name", members[peer_url]),
         *("--initial-cluster", ",".join(f"{name}={url}" for url, name in members.items())),
         *("--initial-advertise-peer-urls", peer_url),
-        *("--initial-cluster-token", f"bench-{Path(scene.backup).name}", *options),
+        *("--initial-cluster-token", f"bench-{Path(scene.backup).name}"),
+        *("--bump-revision", str(BUMP), "--mark-compacted"),
     ]
+    return f"rm -rf {_NEW} && {TOOL} {' '.join(arguments)}"
 
 
 def wait_for_peer_script(scene: Scene, host: str) -> str:

@@ -1,4 +1,4 @@
-"""The restores that `make bench-real` compares: the product, scripted steps, Ansible, and a third-party order.
+"""The restores that `make bench-real` compares: the product and scripted steps.
 
 Each variant starts with the snapshot on the laptop, and does as much as possible while the cluster is still serving.
 """
@@ -6,51 +6,33 @@ Each variant starts with the snapshot on the laptop, and does as much as possibl
 from __future__ import annotations
 
 import json
+import shlex
+import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import yaml
-
-from tests.e2e.lab.commands import LabError, each, run
+from tests.e2e.lab.commands import LabError, each, run, wait
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.real.faults import FREEZE, Fault, Faults
 from tests.e2e.real.scene import Scene
-from tools.bench.cluster import Login
-from tools.bench.outage_variants import persistent_shells, run_playbook
-from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, restore_arguments, steps
-
-PLAYBOOK = Path(__file__).with_name("real.yml")
-FROZEN_S = 60.0
+from tools.bench.real_steps import SNAPSHOT, TOOL, steps
 
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """The starting point of every variant: a cluster that has changed since its backup, and the ssh_config to use."""
+    """The starting point of every variant: a cluster that has changed since its backup."""
 
     scene: Scene
-    ssh_config: str
-
-    def inventory(self, **policies: object) -> Path:
-        """Write the product's inventory."""
-        path = self.scene.with_policies("bench", policies)
-        document = yaml.safe_load(path.read_text())
-        document["defaults"]["config"] = self.ssh_config
-        path.write_text(yaml.safe_dump(document))
-        return path
-
-    @property
-    def logins(self) -> dict[str, Login]:
-        addresses = self.scene.real.machines.addresses
-        return {master.name: Login("root", addresses[master.name], "", "") for master in self.scene.real.hosts.masters}
 
     @property
     def ssh_options(self) -> tuple[str, ...]:
         directory = self.scene.real.folder
         return (
-            "-F", self.ssh_config, "-i", str(directory / "id_ed25519"), "-o", "IdentitiesOnly=yes",
+            "-F", "none", "-i", str(directory / "id_ed25519"), "-o", "IdentitiesOnly=yes",
             "-o", f"UserKnownHostsFile={directory / 'known_hosts'}",
         )  # fmt: skip
 
@@ -68,7 +50,7 @@ Variant = Callable[[Bench], ReportedResult]
 
 def run_product(bench: Bench) -> ReportedResult:
     """Run `orchestrator restore` as an operator would."""
-    restore = bench.scene.restore_by(bench.inventory())
+    restore = bench.scene.restore_by(bench.scene.with_policies("bench", {}))
     with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*restore, "--json") as process:
         started_s = time.monotonic()
         process.until(" api: ")
@@ -76,26 +58,6 @@ def run_product(bench: Bench) -> ReportedResult:
     if result.code != 0:
         raise LabError(str(result))
     return ReportedResult(float(json.loads(result.out)["outage_s"]), proof_s)
-
-
-def product_with_frozen_master(trigger: str, bench: Bench) -> ReportedResult:
-    """Run the product with `late_master: quorum` while one master freezes.
-
-    The last master freezes when the run prints ``trigger``. `resume` then restores that master.
-    """
-    scene, faults = bench.scene, Faults(bench.scene.real)
-    inventory = bench.inventory(late_master="quorum")
-    with tempfile.TemporaryDirectory() as home:
-        laptop = Laptop(Path(home), None)
-        with laptop.start(*scene.restore_by(inventory)) as process:
-            process.until(trigger)
-            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, trigger.strip(" :"), 0, FROZEN_S))
-            partial_run = process.end()
-        faults.wait()
-        resumed = laptop.run("resume", "-i", inventory)
-    if (partial_run.code, resumed.code) != (10, 0):
-        raise LabError(f"{partial_run}\n{resumed}")
-    return ReportedResult()
 
 
 def scripted_steps(bench: Bench) -> ReportedResult:
@@ -107,7 +69,7 @@ def scripted_steps(bench: Bench) -> ReportedResult:
     real, scripts = bench.scene.real, steps(bench.scene)
     leader, masters = real.leader(), [master.name for master in real.hosts.masters]
     _copy_files(bench)
-    with persistent_shells(bench.logins, bench.ssh_options) as shells:
+    with _persistent_shells(bench) as shells:
         for master, script in scripts.beside.items():
             shells(script, master)
         shells(scripts.withdraw)
@@ -123,28 +85,27 @@ def scripted_steps(bench: Bench) -> ReportedResult:
     return ReportedResult()
 
 
-def ansible(bench: Bench) -> ReportedResult:
-    """Run the scripted steps as a playbook, one task per step. Every connection is opened before the outage."""
-    real, scripts = bench.scene.real, steps(bench.scene)
-    _copy_files(bench)
-    hosts = {
-        name: {
-            "ansible_host": login.address,
-            "ansible_user": login.user,
-            "beside": scripts.beside[name],
-            "start": scripts.start[name],
-        }
-        for name, login in bench.logins.items()
-    }
-    variables = {
-        "ansible_ssh_common_args": " ".join(bench.ssh_options),
-        "leader": real.leader(),
-        **{name: getattr(scripts, name) for name in ("withdraw", "end_clients", "stop", "swap", "clients_back")},
-    }
-    run_playbook(PLAYBOOK, {"masters": {"hosts": hosts, "vars": variables}})
-    _wait_ready(bench)
-    restart_workers(bench)
-    return ReportedResult()
+@contextmanager
+def _persistent_shells(bench: Bench) -> Iterator[Callable[..., None]]:
+    """Yield a function that runs a script as root over persistent SSH connections.
+
+    The function runs the script on all masters in parallel, or only on the masters passed after the script.
+    """
+    real = bench.scene.real
+    logins = {master.name: f"root@{real.machines.addresses[master.name]}" for master in real.hosts.masters}
+    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor() as pool, ExitStack() as connections:
+        ssh = ("ssh", *bench.ssh_options, "-o", f"ControlPath={directory}/%h")
+        for login in logins.values():
+            process = connections.enter_context(subprocess.Popen([*ssh, "-M", "-N", login], stdin=subprocess.DEVNULL))
+            connections.callback(process.kill)  # ssh sometimes ignores a SIGTERM
+
+        def run_on_hosts(script: str, *only: str) -> None:
+            command = shlex.join(("sh", "-euc", script))
+            list(pool.map(lambda name: run([*ssh, logins[name], command]), only or logins))
+
+        wait(lambda: len(list(Path(directory).iterdir())) == len(logins), "SSH connections")
+        run_on_hosts("true")
+        yield run_on_hosts
 
 
 def _wait_ready(bench: Bench) -> None:
@@ -167,50 +128,3 @@ def restart_workers(bench: Bench) -> None:
     """Restart the workers' kubelets, which every variant does after it has restored the masters."""
     hosts = bench.scene.real.hosts
     each(hosts.workers, lambda host: bench.scene.real.machines.exec(host.name, ["systemctl", "restart", "kubelet"]))
-
-
-_KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; true"
-
-
-def force_host_by_host(bench: Bench) -> ReportedResult:
-    """Follow the order and the transfers of Oracle MAA's maak8-etcd-restore.sh (oracle-samples/maa, 2935c69e).
-
-    First, on one host after another, stop the kubelet and kill the control plane with SIGKILL. Then, again host by
-    host, archive and fetch the old data, restore the member on the laptop, send it as an archive, unpack it, and start
-    the kubelet. Each command opens its own connection.
-
-    This version uses etcdutl instead of etcdctl, because etcdctl 3.6 cannot restore snapshots. It omits the original's
-    copies of /etc/kubernetes, its 20 s waits between the final checks, and its pod restarts.
-    """
-    real, addresses = bench.scene.real, bench.scene.real.machines.addresses
-
-    def ssh(host: str, script: str) -> None:
-        run(["ssh", *bench.ssh_options, f"root@{addresses[host]}", script])
-
-    with tempfile.TemporaryDirectory() as directory:
-        new = {master.name: Path(directory, f"{master.name}.etcd") for master in real.hosts.masters}
-        arguments = {
-            host: restore_arguments(bench.scene, host, str(bench.scene.backup), str(new[host])) for host in new
-        }
-        for host in new:
-            ssh(host, _KILL)
-        for host, restored in new.items():
-            _restore_host(bench, ssh, host, restored, arguments[host])
-    _wait_ready(bench)
-    restart_workers(bench)
-    return ReportedResult()
-
-
-def _restore_host(bench: Bench, ssh: Callable[[str, str], None], host: str, new: Path, arguments: list[str]) -> None:
-    address, tool = bench.scene.real.machines.addresses[host], bench.scene.real.folder / "bin" / "etcdutl"
-    old, archive = f"/tmp/old-{host}.gz", new.with_name(f"new-{host}.gz")
-    ssh(host, "systemctl stop kubelet")
-    ssh(host, f"tar -czf {old} {DATA}/member 2>/dev/null && chmod +r {old}")
-    run(["scp", "-q", *bench.ssh_options, f"root@{address}:{old}", str(new.parent)])
-    ssh(host, f"rm -rf {DATA}/old && mkdir {DATA}/old && mv {DATA}/member {DATA}/old/")
-    run([str(tool), *arguments])
-    run(["tar", "-czf", str(archive), "-C", str(new), "."])
-    run(["scp", "-q", *bench.ssh_options, str(archive), f"root@{address}:/tmp"])
-    ssh(host, f"cd /tmp && tar -xzf {archive.name} && cp -R member {DATA}")
-    ssh(host, "systemctl restart kubelet")
-    ssh(host, f"rm -rf /tmp/member /tmp/{archive.name} {old}")

@@ -24,9 +24,8 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
 from tests.support.snapshots import tools_of
 from tools.bench.machine import describe_machine, load_average
-from tools.bench.memory import SAMPLE_S, anonymous_bytes
 from tools.bench.replay_workload import BASE_ENTRY_BYTES, Workload, write_wal
-from tools.bench.snapshot import ProcessUsage, measure_command
+from tools.bench.usage import SAMPLE_S, ProcessUsage, anonymous_bytes, measure_command
 
 ETCD_VERSION = "3.6.16"
 BASE_BYTES, SEGMENT_BYTES, SEGMENTS = 200_000_000, 64_000_000, 5

@@ -1,4 +1,4 @@
-"""The baselines of `make bench-transfer`: one scp per host, Ansible's `copy`, and pyinfra's `files.put`.
+"""The baselines of `make bench-transfer`: one scp per host and Ansible's `copy`.
 
 Each baseline opens its own connections as root, from one process or from one per host. Each function returns when
 those processes have exited.
@@ -16,31 +16,19 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.e2e.lab.commands import LabError, run
-from tests.e2e.lab.lab import REPOSITORY, Lab
-from tools.bench.outage_variants import ANSIBLE
+from tests.e2e.lab.lab import Lab
 from tools.bench.transfer_file import Sample
 from tools.bench.transfer_ours import TARGET_PATH
 
-PYINFRA = REPOSITORY / ".lab" / "pyinfra"
+ANSIBLE = Path(sys.executable).with_name("ansible-playbook")
 PLAYBOOK = Path(__file__).with_name("transfer.yml")
 TIMEOUT_S = 900.0
 
 
-def install_pyinfra() -> None:
-    """Install pyinfra into its own environment, if it is missing."""
-    if not (PYINFRA / "bin" / "pyinfra").exists():
-        run([sys.executable, "-m", "venv", str(PYINFRA)])
-        run([str(PYINFRA / "bin" / "pip"), "install", "--quiet", "--disable-pip-version-check", "pyinfra"])
-
-
-def versions() -> Mapping[str, str]:
+def versions() -> str:
     """Return each tool's version as it prints it."""
     ssh = subprocess.run(["ssh", "-V"], capture_output=True, check=True).stderr.decode()
-    return {
-        "scp": ssh.split(",")[0],
-        "Ansible": run([str(ANSIBLE / "bin" / "ansible"), "--version"]).splitlines()[0],
-        "pyinfra": run([str(PYINFRA / "bin" / "pyinfra"), "--version"]).strip(),
-    }
+    return f"{ssh.split(',')[0]}, {run([str(ANSIBLE), '--version']).splitlines()[0]}"
 
 
 def scp(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
@@ -72,28 +60,8 @@ def ansible(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
         inventory = Path(directory, "inventory.json")
         inventory.write_text(json.dumps({"all": {"hosts": entries, "vars": variables}}))
         environment = {"ANSIBLE_CONFIG": str(PLAYBOOK.with_name("ansible.cfg")), "ANSIBLE_HOME": directory}
-        argv = [str(ANSIBLE / "bin" / "ansible-playbook"), f"--forks={len(hosts)}", "-i", str(inventory), str(PLAYBOOK)]
+        argv = [str(ANSIBLE), f"--forks={len(hosts)}", "-i", str(inventory), str(PLAYBOOK)]
         _run_tool(argv, environment)
-
-
-def pyinfra(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
-    """Copy to all hosts at once over SFTP, pyinfra's default."""
-    login = {
-        "ssh_user": "root",
-        "ssh_key": str(lab.folder / "id_ed25519"),
-        "ssh_known_hosts_file": str(lab.folder / "known_hosts"),
-        "ssh_strict_host_key_checking": "yes",
-        "ssh_allow_agent": False,
-        "ssh_look_for_keys": False,
-        "ssh_config_file": os.devnull,
-    }
-    with tempfile.TemporaryDirectory() as name:
-        directory = Path(name)
-        (directory / "inventory.py").write_text(f"hosts = ({[lab.addresses[host] for host in hosts]}, {login})\n")
-        put = f"files.put(src={str(sample.path)!r}, dest={TARGET_PATH!r}, mode='600')"
-        (directory / "deploy.py").write_text(f"from pyinfra.operations import files\n\n{put}\n")
-        argv = [str(PYINFRA / "bin" / "pyinfra"), "-y", str(directory / "inventory.py"), str(directory / "deploy.py")]
-        _run_tool(argv, {})
 
 
 def _ssh_options(lab: Lab) -> tuple[str, ...]:

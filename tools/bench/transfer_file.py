@@ -8,17 +8,15 @@ from __future__ import annotations
 import base64
 import hashlib
 import random
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.bench.cluster import SNAPSHOTS
+from tools.bench.machine import SNAPSHOTS
 
 SEED = 20260101
 SCALE = 10
 """The whole file is this many times as long as its slice."""
-CHUNK_BYTES = 1 << 20
 
 # An object as an API server stores it: mostly text that all objects share, with individual values in between.
 _OBJECT = """k8s\0\n\x0c\n\x02v1\x12\x06Secret/registry/{kind}/{namespace}/{name}\0{{"metadata":{{"name":"{name}",\
@@ -97,15 +95,3 @@ def _object(rng: random.Random, revision: int) -> bytes:
         data=base64.b64encode(noise[80:]).decode(),
     )
     return text.encode()
-
-
-def compressed_bytes(path: Path, argv: tuple[str, ...]) -> int:
-    """Return the size of a command's output when the file is its input."""
-    length = 0
-    with path.open("rb") as file, subprocess.Popen(argv, stdin=file, stdout=subprocess.PIPE) as process:
-        assert process.stdout is not None
-        while chunk := process.stdout.read(CHUNK_BYTES):
-            length += len(chunk)
-    if process.returncode:
-        raise subprocess.CalledProcessError(process.returncode, argv)
-    return length

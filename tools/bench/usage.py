@@ -1,0 +1,55 @@
+"""Measure the time and the memory of a process."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from tools.bench.machine import BYTECODE_ENVIRONMENT
+
+SAMPLE_S = 0.01
+
+
+@dataclass(frozen=True, slots=True)
+class ProcessUsage:
+    """The resources of one process. ``anonymous_bytes`` is the peak in /proc/PID/status."""
+
+    wall_s: float
+    cpu_s: float
+    anonymous_bytes: int
+
+
+def measure_command(argv: list[str], environment: Mapping[str, str] = BYTECODE_ENVIRONMENT) -> ProcessUsage:
+    """Run a command and measure it. Raises CalledProcessError if it fails."""
+    started, peaks = time.monotonic(), [0]
+    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=environment)
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(SAMPLE_S):
+            peaks.append(anonymous_bytes(process.pid))
+
+    watcher = threading.Thread(target=watch)
+    watcher.start()
+    _, code, usage = os.wait4(process.pid, 0)
+    wall_s = time.monotonic() - started
+    process.returncode = os.waitstatus_to_exitcode(code)
+    ended.set()
+    watcher.join()
+    if process.returncode:
+        raise subprocess.CalledProcessError(process.returncode, argv)
+    return ProcessUsage(wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
+
+
+def anonymous_bytes(pid: int) -> int:
+    """Return RssAnon of a process (proc(5), /proc/pid/status); 0 if it has ended or not started."""
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return 0
+    return next((int(line.split()[1]) * 1024 for line in status.splitlines() if line.startswith("RssAnon:")), 0)
