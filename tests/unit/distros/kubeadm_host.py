@@ -9,7 +9,7 @@ from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import KUBEADM
 from tests.unit.distros.pods import part, pod_facts
 
-MANIFEST = Path(__file__).parents[2] / "e2e/lab/kubeadm/etcd.yaml"
+MANIFEST = Path(__file__).with_name("kubeadm_etcd.yaml")
 
 
 RUNNING = "Id=kubelet.service\nLoadState=loaded\nActiveState=active\n"
