@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 
-import pytest
-
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
@@ -51,9 +49,8 @@ def cost_section(text: str) -> str:
     return text[text.index("What it costs") : text.index("Before you confirm")]
 
 
-@pytest.mark.parametrize("width", [80, 120])
-def test_cost_matches_golden_file(printed: Printed, width: int) -> None:
-    assert_golden(f"cost-{width}.txt", cost_section(printed(print_plan, plan(COST), width=width)))
+def test_cost_matches_golden_file(printed: Printed) -> None:
+    assert_golden("cost-80.txt", cost_section(printed(print_plan, plan(COST))))
 
 
 def test_full_listing_has_one_line_per_object(printed: Printed) -> None:

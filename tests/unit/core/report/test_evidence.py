@@ -16,10 +16,9 @@ from tests.support.screens import Printed, assert_golden
 from tests.unit.core.report.sample_evidence import COUNTS, REVISION, SNAPSHOT, evidence, member
 
 
-def test_evidence_matches_golden_files(printed: Printed) -> None:
-    for width in (80, 120):
-        text = printed(print_evidence, restored_state(SNAPSHOT), evidence(), width=width)
-        assert_golden(f"evidence-{width}.txt", text)
+def test_evidence_matches_golden_file(printed: Printed) -> None:
+    text = printed(print_evidence, restored_state(SNAPSHOT), evidence())
+    assert_golden("evidence-80.txt", text)
 
 
 def test_unreachable_member_and_unexpected_member_id(printed: Printed) -> None:

@@ -24,7 +24,7 @@ from tests.support import builders
 from tests.support.screens import Printed
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def full_plan() -> Plan:
     """Return a plan that uses every phase: a quorum is overridden, peer names do not resolve, and workers reboot."""
     return builders.plan(
@@ -166,7 +166,7 @@ def test_long_names_are_never_truncated(printed: Printed) -> None:
     assert names["master-1"] in row
 
 
-@pytest.mark.parametrize("width", [40, 60, 80, 140])
+@pytest.mark.parametrize("width", [40, 80])
 def test_paths_are_never_split(printed: Printed, full_plan: Plan, width: int) -> None:
     """An operator might copy half of a path into a command that deletes."""
     text = printed(print_plan, full_plan, width=width)

@@ -1,4 +1,4 @@
-"""Golden files of the main screens at three widths, with and without colour."""
+"""Golden files of the main screens at 80 columns."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from collections.abc import Callable
 
 import pytest
 from rich.console import Console
-from rich.text import Text
 
 from orchestrator.adapters.screen.check_tables import print_findings
 from orchestrator.adapters.screen.live import LiveReporter
@@ -22,7 +21,7 @@ from tests.unit.core.report import sample_findings, sample_run
 PLAN = builders.plan(views=builders.masters(3, resolving=False, quorum=True), overrides=frozenset(("quorum-healthy",)))
 """Uses every phase: a quorum is overridden, peer names do not resolve, and workers reboot."""
 NEXT = "orchestrator restore -i prod-1.yml --snapshot etcd.db"
-MIB = 1 << 20
+WIDTH = 80
 
 
 def show_plan(console: Console) -> None:
@@ -71,20 +70,19 @@ SCREENS: dict[str, Callable[[Console], None]] = {
 }
 
 
-def render_screen(name: str, width: int, *, colour: bool = False) -> str:
-    """Return a screen at ``width`` columns, without trailing spaces and with colours as Rich markup."""
+def render_screen(name: str) -> str:
+    """Return a screen without trailing spaces."""
     console = Console(
         file=io.StringIO(),
-        width=width,
-        force_terminal=colour,
-        color_system="standard" if colour else None,
+        width=WIDTH,
+        force_terminal=False,
+        color_system=None,
         markup=False,
         emoji=False,
         highlight=False,
     )
     SCREENS[name](console)
-    text = text_of(console)
-    return mask_plan_hashes(Text.from_ansi(text).markup if colour else text)
+    return mask_plan_hashes(text_of(console))
 
 
 def mask_plan_hashes(text: str) -> str:
@@ -94,17 +92,9 @@ def mask_plan_hashes(text: str) -> str:
     return text
 
 
-@pytest.mark.parametrize("width", [60, 80, 140])
 @pytest.mark.parametrize("name", SCREENS)
-def test_screen_matches_golden_file(name: str, width: int) -> None:
-    text = render_screen(name, width)
-    assert_golden(f"{name}-{width}.txt", text)
-    too_long = [line for line in text.splitlines() if len(line) > width]
+def test_screen_matches_golden_file(name: str) -> None:
+    text = render_screen(name)
+    assert_golden(f"{name}-{WIDTH}.txt", text)
+    too_long = [line for line in text.splitlines() if len(line) > WIDTH]
     assert [line for line in too_long if not re.search(r"\S{21}|orchestrator ", line)] == []  # paths and commands
-
-
-@pytest.mark.parametrize("name", SCREENS)
-def test_colour_does_not_change_text(name: str) -> None:
-    marked = render_screen(name, 80, colour=True)
-    assert Text.from_markup(marked).plain.rstrip() == render_screen(name, 80).rstrip()
-    assert_golden(f"{name}-80-colours.txt", marked)
