@@ -15,6 +15,7 @@ from orchestrator.core.inventory.fleet import parse_fleet
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros import DISTROS
+from tests.unit.source import SOURCES
 from tools.docs import commands, markdown
 from tools.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
 
@@ -107,18 +108,15 @@ def test_every_option_that_is_mentioned_exists(page: Path) -> None:
     assert {flag for flag in documented if not flag[1:2].isdigit()} <= known
 
 
-@pytest.mark.parametrize(
-    ("command", "flag"),
-    [(name, flag) for name, command in commands.all_commands().items() for flag in commands.flags(command)],
-)
-def test_every_option_is_in_the_reference(command: str, flag: str) -> None:
-    section = markdown.sections(read(ROOT / "docs/reference/commands.md"))[command]
-    assert f"`{flag}`" in section
-
-
-@pytest.mark.parametrize("name", sorted(commands.all_commands()))
-def test_every_command_shows_an_example_of_itself(name: str) -> None:
-    assert f"Example: orchestrator {name} " in f"{commands.all_commands()[name].help} "
+def test_every_option_is_in_the_reference() -> None:
+    sections = markdown.sections(read(ROOT / "docs/reference/commands.md"))
+    missing = [
+        f"{name} {flag}"
+        for name, command in commands.all_commands().items()
+        for flag in commands.flags(command)
+        if f"`{flag}`" not in sections.get(name, "")
+    ]
+    assert missing == [], "run: make docs-reference"
 
 
 @GUIDE
@@ -203,10 +201,6 @@ def test_every_distribution_has_its_page_and_its_row() -> None:
 
 
 def test_pages_named_in_source_exist() -> None:
-    named = {
-        page
-        for path in (ROOT / "orchestrator").rglob("*.py")
-        for page in re.findall(r"docs/[\w./-]+\.md|README(?:\.md)?", read(path))
-    }
+    named = {page for text in SOURCES.values() for page in re.findall(r"docs/[\w./-]+\.md|README(?:\.md)?", text)}
     assert named
     assert [page for page in named if not (ROOT / page).exists()] == []

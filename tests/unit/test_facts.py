@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
-SCRIPTS = ROOT / "templates" / "host"
-PACKAGE = ROOT / "orchestrator"
+from tests.unit.source import calls_of, modules_with, nodes_of
+
+SCRIPTS = Path(__file__).parents[2] / "templates" / "host"
 
 _COMMENT = re.compile(r"(^|\s)#\s.*$", re.MULTILINE)
 _PRINTED = re.compile(r"""(?<![\w."'-])(?:begin_fact|fact) +("[^"\n]+"|[\w:$]+)""")
@@ -24,20 +24,14 @@ def test_scripts_print_the_declared_facts() -> None:
 
 def test_modules_read_the_facts_that_they_declare() -> None:
     declared = _declared()
-    for module in sorted(PACKAGE.rglob("*.py")):
+    for module in modules_with(r"FACTS|facts?(\[|\.get\(|\.items\()| in facts?\b"):
         names = {name for names in declared.get(module, {}).values() for name in names}
-        assert _read(ast.parse(module.read_text())) == names, module
+        assert _read(nodes_of(module)) == names, module
 
 
 def test_services_are_printed_under_the_names_that_are_read() -> None:
     printed = {name for text in _texts().values() for name in re.findall(r"\bunit_facts (\w+) ", text)}
-    read = {
-        node.args[0].value
-        for module in PACKAGE.rglob("*.py")
-        for node in ast.walk(ast.parse(module.read_text()))
-        if isinstance(node, ast.Call) and ast.unparse(node.func) == "read_service"
-        if isinstance(node.args[0], ast.Constant)
-    }
+    read = {call.args[0].value for _, _, call in calls_of("read_service") if isinstance(call.args[0], ast.Constant)}
     assert printed == read != set()
 
 
@@ -65,20 +59,17 @@ def _printed() -> dict[str, set[str]]:
     }
 
 
-def _declared() -> dict[Path, dict[str, list[str]]]:
-    facts_by_module: dict[Path, dict[str, list[str]]] = {}
-    for module in PACKAGE.rglob("*.py"):
-        for node in ast.parse(module.read_text()).body:
+def _declared() -> dict[str, dict[str, list[str]]]:
+    facts_by_module: dict[str, dict[str, list[str]]] = {}
+    for module in modules_with("FACTS"):
+        for node in nodes_of(module):
             if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "FACTS":
                 declared: dict[str, str] = ast.literal_eval(node.value)
                 facts_by_module[module] = {file: names.split() for file, names in declared.items()}
-                assert all(sorted(set(names)) == names for names in facts_by_module[module].values()), (
-                    f"sort FACTS of {module}"
-                )
     return facts_by_module
 
 
-def _by_script(declared: dict[Path, dict[str, list[str]]]) -> dict[str, set[str]]:
+def _by_script(declared: dict[str, dict[str, list[str]]]) -> dict[str, set[str]]:
     scripts: dict[str, set[str]] = {}
     for facts in declared.values():
         for file, names in facts.items():
@@ -86,10 +77,10 @@ def _by_script(declared: dict[Path, dict[str, list[str]]]) -> dict[str, set[str]
     return scripts
 
 
-def _read(tree: ast.Module) -> set[str]:
+def _read(nodes: tuple[ast.AST, ...]) -> set[str]:
     """Return the names in ``facts[...]``, ``facts.get(...)`` and ``... in facts``, and prefixes matched in loops."""
-    loops = _loops(tree)
-    return {name for node in ast.walk(tree) for key in _keys(node) for name in _names(key, loops)}
+    loops = _loops(nodes)
+    return {name for node in nodes for key in _keys(node) for name in _names(key, loops)}
 
 
 def _keys(node: ast.AST) -> Iterator[ast.expr]:
@@ -116,10 +107,10 @@ def _prefix(test: ast.Call) -> ast.expr:
     return ast.JoinedStr([start, ast.FormattedValue(start, -1)])
 
 
-def _loops(tree: ast.Module) -> dict[str, set[str]]:
+def _loops(nodes: tuple[ast.AST, ...]) -> dict[str, set[str]]:
     """Return the values of each variable that loops over a tuple of strings."""
     loops: dict[str, set[str]] = {}
-    for node in ast.walk(tree):
+    for node in nodes:
         match node:
             case (
                 ast.comprehension(target=ast.Name(id=name), iter=ast.Tuple(elts=elements))

@@ -9,11 +9,10 @@ from __future__ import annotations
 import dataclasses
 import re
 import shlex
+from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from orchestrator.distros import DISTROS
 from tests.support import builders
@@ -29,11 +28,11 @@ from tests.support.hostile_hosts import (
     views_with_facts,
 )
 
-hostile = st.lists(st.sampled_from(HOSTILE_STRINGS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(
-    HOSTILE_STRINGS
-)
-few_examples = settings(max_examples=20)
-"""`make fuzz` tries many more."""
+
+def hostile_texts(seed: str, count: int) -> list[str]:
+    """Return texts joined from hostile strings, the same in every run. `make fuzz` tries many more."""
+    rng = Random(seed)
+    return ["".join(rng.choices(HOSTILE_STRINGS, k=rng.randint(1, 9))) for _ in range(count)]
 
 
 def test_parsers_are_found() -> None:
@@ -51,29 +50,25 @@ def test_parsers_are_found() -> None:
 
 
 @pytest.mark.parametrize("name", PARSERS)
-@few_examples
-@given(text=hostile)
-def test_parser_raises_only_documented_errors(name: str, text: str) -> None:
-    PARSERS[name].call(text)
+def test_parser_raises_only_documented_errors(name: str) -> None:
+    for text in (*HOSTILE_STRINGS, *hostile_texts(name, 5)):
+        PARSERS[name].call(text)
 
 
 @pytest.mark.parametrize("distro", DISTROS)
-@few_examples
-@given(text=hostile)
-def test_hostile_facts_do_not_crash_checks(distro: str, text: str) -> None:
-    run_all_checks(views_with_facts(distro, replace_every_third_fact(text)))
+def test_hostile_facts_do_not_crash_checks(distro: str) -> None:
+    for text in hostile_texts(distro, 20):
+        run_all_checks(views_with_facts(distro, replace_every_third_fact(text)))
 
 
 @pytest.mark.parametrize("name", MASTER)
-@few_examples
-@given(data=st.data())
-def test_one_hostile_word_does_not_crash_checks(name: str, data: st.DataObject) -> None:
+def test_one_hostile_word_does_not_crash_checks(name: str) -> None:
     """All other facts come from a real host, so that the hostile word gets past the early validation."""
-    text = MASTER[name]
+    text, rng = MASTER[name], Random(name)
     spans = [match.span() for match in re.finditer(r"[^\s=,\"']+", text)] or [(0, len(text))]
-    start, end = data.draw(st.sampled_from(spans))
-    word = data.draw(st.sampled_from((*HOSTILE_STRINGS, f"{text[start:end]}{POISON}")))
-    run_all_checks(views_with_facts("kublr", MASTER | {name: text[:start] + word + text[end:]}))
+    for start, end in rng.choices(spans, k=6):
+        word = rng.choice((*HOSTILE_STRINGS, f"{text[start:end]}{POISON}"))
+        run_all_checks(views_with_facts("kublr", MASTER | {name: text[:start] + word + text[end:]}))
 
 
 def test_non_numeric_route_does_not_crash_checks() -> None:

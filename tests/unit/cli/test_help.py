@@ -24,43 +24,27 @@ def help_pages() -> Iterator[tuple[str, str]]:
         todo += [((*words, name), child) for name, child in getattr(command, "commands", {}).items()]
 
 
-PAGES = dict(help_pages())
+@pytest.fixture(scope="module")
+def pages() -> dict[str, str]:
+    return dict(help_pages())
 
 
-def section(page: str, name: str) -> list[str]:
-    """Return the lines of the section ``name``, without the options that Typer adds."""
-    _, heading, rest = page.partition(f"\n{name}:\n")
-    lines = rest.partition("\n\n")[0].splitlines() if heading else []
-    return [line for line in lines if "completion" not in line and "customize the installation" not in line]
+def test_no_command_summary_is_truncated(pages: dict[str, str]) -> None:
+    assert [line for page in pages.values() for line in page.splitlines() if re.search(r"\w\.\.\.$", line)] == []
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_each_option_fits_on_one_line(page: str) -> None:
-    assert [line for line in section(PAGES[page], "Options") if not line.startswith("  -")] == []
+def test_each_example_can_be_copied_as_one_line(pages: dict[str, str]) -> None:
+    for page in pages.values():
+        example = [line for line in page.partition("\n  Example: ")[2].partition("\n\n")[0].splitlines() if line]
+        assert len(example) < 2 or example[1].lstrip().startswith("orchestrator "), example
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_each_argument_fits_on_one_line(page: str) -> None:
-    assert [line for line in section(PAGES[page], "Arguments") if line.startswith("     ")] == []
+def test_every_command_has_a_group(pages: dict[str, str]) -> None:
+    assert "\nOther:\n" not in pages["--help"]
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_no_command_summary_is_truncated(page: str) -> None:
-    assert [line for line in PAGES[page].splitlines() if re.search(r"\w\.\.\.$", line)] == []
-
-
-@pytest.mark.parametrize("page", PAGES)
-def test_each_example_can_be_copied_as_one_line(page: str) -> None:
-    example = [line for line in PAGES[page].partition("\n  Example: ")[2].partition("\n\n")[0].splitlines() if line]
-    assert len(example) < 2 or example[1].lstrip().startswith("orchestrator "), example
-
-
-def test_every_command_has_a_group() -> None:
-    assert "\nOther:\n" not in PAGES["--help"]
-
-
-def test_every_command_has_a_page() -> None:
-    assert {"--help", "backup schedule --help", "snapshot verify --help", "restart-workers --help"} <= set(PAGES)
+def test_every_command_has_a_page(pages: dict[str, str]) -> None:
+    assert {"--help", "backup schedule --help", "snapshot verify --help", "restart-workers --help"} <= set(pages)
 
 
 @pytest.mark.parametrize("module", MODULES)

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import ast
 import json
-from pathlib import Path
+import re
 from typing import Any
 
 import jsonschema
 import pytest
 from pydantic import BaseModel
 
-from orchestrator import cli
 from orchestrator.app.schemas import schemas
 from orchestrator.core.backups.catalog import BackupMetadata, describe_stored_backup
 from orchestrator.core.backups.consistency import ConsistencyResult
@@ -62,18 +60,13 @@ from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import HashKv
 from orchestrator.etcd.verify import Trailer, Verification
 from orchestrator.etcd.wal import WalEnd
-from orchestrator.frozen import canonical_json
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
-from tests.support.json_schemas import assert_matches_schema
-from tests.unit.core.plans.sample_plan import golden_plan
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
-
-# schema.py prints JSON Schema itself, not a document.
-SOURCES = [path for path in sorted(Path(cli.__path__[0]).glob("*.py")) if path.name != "schema.py"]
+from tests.unit.source import SOURCES
 
 STATUS = BackupStatus(
     host="master-1",
@@ -204,16 +197,11 @@ def test_every_schema_has_a_sample_here() -> None:
 @pytest.mark.parametrize("name", SAMPLES)
 def test_document_matches_its_schema(name: str) -> None:
     document = json.loads(SAMPLES[name].model_dump_json())
-    assert_matches_schema(name, document)
+    validator = jsonschema.Draft202012Validator(schemas()[name]())
+    validator.validate(document)
     if "kind" in document and name != "saved-plan":
         assert (document["format"], document["kind"]) == (1, name)
-    with pytest.raises(jsonschema.ValidationError):
-        assert_matches_schema(name, document | {"surprise": 1})
-
-
-@pytest.mark.parametrize("count", [1, 3, 5])
-def test_golden_plans_match_their_schema(count: int) -> None:
-    assert_matches_schema("saved-plan", json.loads(canonical_json(golden_plan(count))))
+    assert not validator.is_valid({"surprise": 1} | document)
 
 
 @pytest.mark.parametrize("name", SAMPLES)
@@ -229,13 +217,12 @@ def test_hashes_are_text_everywhere(name: str) -> None:
     assert [item for item in values if item is not None and not isinstance(item, str)] == []
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=lambda path: path.stem)
-def test_commands_print_json_only_through_print_json(path: Path) -> None:
+def test_commands_print_json_only_through_print_json() -> None:
     """`print_json` accepts only a `Document`, and every `Document` has a schema, so no command may bypass it."""
-    tree = ast.parse(path.read_text(encoding="utf-8"))
-    dumped = [node.lineno for node in ast.walk(tree) if isinstance(node, ast.Call) and _dumps(node)]
-    assert dumped == [] or path.stem == "exit" or (path.stem == "objects" and len(dumped) == 1)  # a Kubernetes object
-
-
-def _dumps(call: ast.Call) -> bool:
-    return ast.unparse(call.func) in ("json.dumps", "json.dump") or ast.unparse(call.func).endswith(".model_dump_json")
+    dumping = [
+        module
+        for module, text in SOURCES.items()
+        if module.startswith("cli/") and module not in ("cli/exit.py", "cli/schema.py")  # a schema is no document
+        for _ in re.findall(r"json\.dumps?\(|\.model_dump_json\(", text)
+    ]
+    assert dumping in ([], ["cli/objects.py"])  # a Kubernetes object

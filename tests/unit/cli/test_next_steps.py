@@ -7,7 +7,6 @@ import re
 import shlex
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,8 +14,8 @@ import pytest
 from orchestrator.cli.undo import HELP_BY_COMMAND
 from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 from tests.unit.cli.typed import commands
+from tests.unit.source import SOURCES, calls_of, modules_with, nodes_of
 
-PACKAGE = Path(__file__).parents[3] / "orchestrator"
 FACTORIES: dict[str, Callable[..., NextStep]] = {
     "suggest_retry": suggest_retry,
     "suggest_command": suggest_command,
@@ -82,14 +81,10 @@ class Suggestion:
 
 
 def collect_suggestions() -> Iterator[Suggestion]:
-    for path in sorted(PACKAGE.rglob("*.py")):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            if isinstance(node, ast.Call) and ast.unparse(node.func) in FACTORIES:
-                for first in _first_words(node):
-                    rest = [word for argument in node.args[1:] for word in _sample(argument)]
-                    yield Suggestion(
-                        f"{path.relative_to(PACKAGE)}:{node.lineno}", ast.unparse(node.func), (*first, *rest)
-                    )
+    for module, factory, call in calls_of(*FACTORIES):
+        for first in _first_words(call):
+            rest = [word for argument in call.args[1:] for word in _sample(argument)]
+            yield Suggestion(f"{module}:{call.lineno}", factory, (*first, *rest))
 
 
 def _first_words(call: ast.Call) -> Iterator[tuple[str, ...]]:
@@ -112,7 +107,8 @@ def _sample(argument: ast.expr) -> tuple[str, ...]:
     return ("plan",) if ast.unparse(argument) == "command" else ("sample",)
 
 
-SUGGESTIONS = tuple(collect_suggestions())
+SUGGESTIONS = tuple({(found.factory, found.words): found for found in collect_suggestions()}.values())
+"""Each distinct suggestion, once."""
 
 
 def parse_command(line: str) -> None:
@@ -155,16 +151,11 @@ def test_suggestions_are_collected() -> None:
 
 
 def test_next_steps_are_built_only_by_factories() -> None:
-    sources = [path for path in PACKAGE.rglob("*.py") if path.name != "errors.py"]
-    assert [path for path in sources if "NextStep(" in path.read_text(encoding="utf-8")] == []
+    assert set(modules_with(r"NextStep\(")) <= {"errors.py"}
 
 
 def test_commands_mentioned_in_messages_exist() -> None:
-    named = [
-        words
-        for path in PACKAGE.rglob("*.py")
-        for words in re.findall(r"`orchestrator ([a-z][a-z -]*)", path.read_text(encoding="utf-8"))
-    ]
+    named = [words for text in SOURCES.values() for words in re.findall(r"`orchestrator ([a-z][a-z -]*)", text)]
     assert len(named) >= 3
     assert [
         words for words in named if not any(f"{words.strip()} ".startswith(f"{known} ") for known in COMMANDS)
@@ -195,8 +186,8 @@ def test_suggestion_is_omitted_without_inventory_path() -> None:
 def test_no_text_has_a_placeholder_for_the_inventory() -> None:
     texts = [
         node.value
-        for path in PACKAGE.rglob("*.py")
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
+        for module in modules_with("INVENTORY|-i FILE")
+        for node in nodes_of(module)
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     ]
     assert [text for text in texts if re.search(r"(?<!ORCHESTRATOR_)(?<!ANSIBLE_)INVENTORY|-i FILE", text)] == []

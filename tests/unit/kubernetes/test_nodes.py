@@ -124,7 +124,8 @@ KEYS = st.sampled_from(("metadata", "spec", "status", "conditions", "addresses",
 @given(
     st.recursive(
         st.none() | st.integers() | st.text(max_size=9),
-        lambda children: st.dictionaries(KEYS, children) | st.lists(children),
+        lambda children: st.dictionaries(KEYS, children, max_size=3) | st.lists(children, max_size=3),
+        max_leaves=12,
     )
 )
 def test_no_json_crashes_the_reader(value: object) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 import yaml
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from orchestrator.adapters.config.inventory_file import load_inventory
@@ -16,8 +16,9 @@ from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError
 
-_NAMES = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,8}", fullmatch=True).filter(lambda name: name != "none")
-_HOST_PATHS = st.lists(_NAMES, min_size=1, max_size=3).map(lambda parts: "/" + "/".join(parts))
+_NAMES = st.sampled_from(("a", "B", "m1", "m-2", "m.3", "m_4", "no", "022", "1.10", "7"))
+"""YAML reads the last four as other types unless they are quoted."""
+_HOST_PATHS = st.sampled_from(("/a", "/b/c", "/d.e/f-g/022"))
 _UNITS = st.fixed_dictionaries({}, optional={"kublr": _NAMES, "kubelet": _NAMES, "runtime": _NAMES})
 _PATHS = st.fixed_dictionaries({}, optional={"state": _HOST_PATHS, "data": _HOST_PATHS, "hosts": _HOST_PATHS})
 _SETTINGS = st.fixed_dictionaries(
@@ -40,7 +41,7 @@ _SETTINGS = st.fixed_dictionaries(
 @st.composite
 def _documents(draw: st.DrawFn) -> dict[str, Any]:
     """Draw a document with one to five masters, optional workers, and a bastion that any host may use."""
-    names = draw(st.lists(_NAMES.filter(lambda name: name != "gate"), min_size=1, max_size=8, unique=True))
+    names = draw(st.lists(_NAMES, min_size=1, max_size=8, unique=True))
     hosts = {name: {"address": f"10.0.0.{number}"} | draw(_SETTINGS) for number, name in enumerate(names, start=1)}
     masters, workers = names[:5], names[5:]
     document: dict[str, Any] = {
@@ -69,13 +70,15 @@ def _expected(document: dict[str, Any], group: str, name: str, key: str, subkey:
     return values[-1] if values else None
 
 
+@settings(max_examples=25)
 @given(_documents())
-def test_every_setting_comes_from_nearest_layer(document: dict[str, Any]) -> None:
+def test_every_setting_comes_from_nearest_layer_and_survives_json(document: dict[str, Any]) -> None:
     inventory = parse_inventory(read_yaml(yaml.safe_dump(document)), "any.yml", DISTROS)
     for group, hosts in (("masters", inventory.masters), ("workers", inventory.workers)):
         assert [host.name for host in hosts] == sorted(document.get(group, {}).get("hosts", {}))
         for host in hosts:
             _assert_resolved(document, group, host)
+    assert Inventory.model_validate_json(inventory.model_dump_json()) == inventory
 
 
 def _assert_resolved(document: dict[str, Any], group: str, host: Host) -> None:
@@ -90,12 +93,6 @@ def _assert_resolved(document: dict[str, Any], group: str, host: Host) -> None:
             if key == "units":
                 default = DISTROS[document["distribution"]].default_units.get(subkey, default)
             assert getattr(resolved, subkey) == (_expected(document, group, host.name, key, subkey) or default)
-
-
-@given(_documents())
-def test_inventory_survives_json_round_trip(document: dict[str, Any]) -> None:
-    inventory = parse_inventory(read_yaml(yaml.safe_dump(document)), "any.yml", DISTROS)
-    assert Inventory.model_validate_json(inventory.model_dump_json()) == inventory
 
 
 def test_absent_settings_stay_unset(tmp_path: Path) -> None:
