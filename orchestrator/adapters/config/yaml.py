@@ -8,7 +8,7 @@ This module therefore uses only PyYAML's composer, which returns a tree of nodes
 import re
 
 import yaml
-from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+from yaml import MappingNode, Node, ScalarNode, SequenceNode
 
 from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, Path, Scalar, format_path
 

@@ -22,8 +22,8 @@ from tenacity import (
     stop_after_delay,
     wait_random_exponential,
 )
-from tenacity.stop import StopBaseT
 
+from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
 from orchestrator.adapters.ssh.proxy import ProxyProcess
@@ -32,13 +32,6 @@ from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RECONNECT_S, SSH_CLOSE_S, STALLED_S
 
 log = logging.getLogger(__name__)
-
-_CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
-"""The cipher preference. The leading `^` puts AES-GCM before the other default ciphers.
-
-AES-GCM takes one OpenSSL call per packet, while ChaCha20, asyncssh's first choice, takes four. On an idle machine,
-sending 1 GiB with AES-GCM costs the client 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +130,7 @@ class Connection:
         """Reconnect to a host that was reachable before, and retry for up to ``reconnect_s``. Raises SshError."""
         await self._retrying(stop_after_delay(self._timeouts.reconnect_s))(self.ensure_connected)
 
-    def _retrying(self, stop: StopBaseT) -> AsyncRetrying:
+    def _retrying(self, stop: stop_after_attempt | stop_after_delay) -> AsyncRetrying:
         wait = wait_random_exponential(0.2, max=3)
         return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
 
@@ -210,30 +203,26 @@ class Connection:
     async def _login(
         self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None, proxy: ProxyProcess | None
     ) -> asyncssh.SSHClientConnection:
-        endpoint, timeouts = self.endpoint, self._timeouts
-        settings = asyncssh.SSHClientConnectionOptions(config=None, client_keys=None)
-        settings.config = endpoint.settings or settings.config
+        endpoint, settings, timeouts = self.endpoint, self.endpoint.settings, self._timeouts
         # The ssh_config's ConnectTimeout may only extend our timeout: OpenSSH applies it to just a part of the login.
-        timeout_s = max(timeouts.connect_timeout_s, endpoint.connect_timeout_s)
+        timeout_s = max(timeouts.connect_timeout_s, settings.connect_timeout)
         async with asyncio.timeout(2 * timeout_s), contextlib.AsyncExitStack() as stack:
             sock = None
             if proxy:
-                sock = await proxy.connect(passes_socket=endpoint.proxy_passes_socket)
+                sock = await proxy.connect(passes_socket=settings.proxy_use_fdpass)
                 stack.push(lambda failed, *_: sock.close() if failed else None)
             keys = await stack.enter_async_context(offered_keys(endpoint))
             return await asyncssh.connect(
-                endpoint.address,
-                endpoint.port,
+                settings.hostname,
+                settings.port,
+                **connect_arguments(settings),
                 client_factory=lambda: check,
-                options=settings,
                 config=None,
-                known_hosts=check.known_hosts,
+                known_hosts=check.revoked_keys_only,
                 server_host_key_algs=check.algorithms,
-                encryption_algs=() if endpoint.ciphers else _CIPHERS,  # an argument would override the ssh_config
                 tunnel=tunnel,
                 sock=sock,
                 proxy_command=None,
-                username=endpoint.user or (),
                 client_keys=keys or None,
                 client_certs=[],
                 agent_path=None,

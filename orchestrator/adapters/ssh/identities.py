@@ -7,6 +7,7 @@ asyncssh on its own would offer the agent's keys first, and would not pair them 
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 import copy
 import logging
@@ -17,7 +18,6 @@ from pathlib import Path
 
 import asyncssh
 from asyncssh import SSHCertificate, SSHKey, SSHKeyPair
-from asyncssh.public_key import decode_ssh_certificate
 
 from orchestrator.adapters.ssh.route import Endpoint
 
@@ -69,7 +69,7 @@ def _order_offers(
     private = {identity.public_data: identity.private for identity in identities if identity.private}
     from_files = [identity.public_data for identity in identities]
     certified = [certificate.key.public_data for certificate in certificates]
-    in_agent = [] if endpoint.identities_only else [_plain_key(pair) for pair in agent_keys]
+    in_agent = [] if endpoint.settings.identities_only else [_plain_key(pair) for pair in agent_keys]
     order = [*from_files, *certified, *in_agent] if endpoint.keys else [*certified, *in_agent, *from_files]
     offers: dict[bytes, SSHKeyPair] = {}
     for key in dict.fromkeys(order):
@@ -78,7 +78,7 @@ def _order_offers(
             *_offers_from_agent(key, key_certificates, agent_keys),
             *_offers_from_file(private.get(key), key_certificates),
         ]
-        for pair in sorted(pairs, key=lambda pair: not pair.has_cert):
+        for pair in sorted(pairs, key=lambda pair: pair.public_data == key):
             offers.setdefault(pair.public_data, pair)
     return list(offers.values())
 
@@ -104,9 +104,9 @@ def _offers_from_file(key: SSHKey | None, certificates: Sequence[SSHCertificate]
 
 def _plain_key(pair: SSHKeyPair) -> bytes:
     """Return the public key of an ssh-agent entry. If the entry is a certificate, return the key that it certifies."""
-    if pair.has_cert:
-        with contextlib.suppress(ValueError):
-            return decode_ssh_certificate(pair.public_data).key.public_data
+    with contextlib.suppress(ValueError):
+        line = f"{pair.get_algorithm()} {base64.b64encode(pair.public_data).decode()}"
+        return asyncssh.import_certificate(line).key.public_data
     return pair.public_data
 
 
@@ -124,7 +124,7 @@ def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertif
     adjacent_certificates = (f"{file.removesuffix('.pub')}-cert.pub" for file in files)
     certificates = []
     for file in (
-        *endpoint.certificates,
+        *endpoint.settings.certificate_file,
         *adjacent_certificates,
         *(file for file in files if file.endswith("-cert.pub")),
     ):

@@ -6,17 +6,18 @@ The check never relies on asyncssh's defaults, because they disable verification
 from __future__ import annotations
 
 import contextlib
-import re
+import fnmatch
 import shlex
+from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
 
 import asyncssh
-from asyncssh.public_key import get_default_certificate_algs, get_public_key_algs
 
+from orchestrator.adapters.ssh.arguments import supported_algorithms
+from orchestrator.adapters.ssh.config import DEFAULT_PORT
 from orchestrator.adapters.ssh.openssh import default_configs
-from orchestrator.adapters.ssh.route import DEFAULT_PORT, Endpoint
+from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.text_decoding import read_lines
 
 _PLAIN_ALGORITHMS = (
@@ -31,6 +32,11 @@ _PLAIN_ALGORITHMS = (
 
 The order matters because a host has several keys, and `ssh` records only the first of them in known_hosts.
 """
+_CERTIFICATE_ALGORITHMS = tuple(f"{name}-cert-v01@openssh.com" for name in (*_PLAIN_ALGORITHMS, "ssh-rsa"))
+_RSA_ALGORITHMS = ("rsa-sha2-256", "rsa-sha2-512", "ssh-rsa")
+"""The algorithms for a key of type `ssh-rsa`. Every other type of key has one algorithm, which has the type's name."""
+
+_Keys = Sequence[asyncssh.SSHKey]
 
 
 def fingerprint(key: asyncssh.SSHKey) -> str:
@@ -58,34 +64,43 @@ class HostKeyCheck(asyncssh.SSHClient):
         self.known_hosts = _read_known_hosts(() if self._pins else endpoint.known_hosts)
 
     @property
-    def algorithms(self) -> tuple[str, ...]:
+    def algorithms(self) -> str | tuple[()]:
         """The host key algorithms to request: those of the known keys first, then all others.
 
         asyncssh on its own requests only the types of the known keys. A rebuilt host may have no key of those types,
         and would then disconnect before it could present its new key.
-
-        The result is empty if the ssh_config's HostKeyAlgorithms has patterns, which asyncssh then evaluates itself.
         """
-        configured = self._endpoint.host_key_algorithms
-        if re.search(r"^[-+^]|[*?!]", configured):  # `ssh -G` expands patterns, so only the built-in parser leaves any
-            return ()
-        keys, ca_keys, *_ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
-        certificates = get_default_certificate_algs() if ca_keys else []
-        known_algorithms = [algorithm for key in keys for algorithm in key.sig_algorithms]
-        preferred = [name.decode() for name in (*certificates, *known_algorithms)]
-        if not configured:
-            return tuple(dict.fromkeys([*preferred, *_PLAIN_ALGORITHMS]))
-        allowed = configured.split(",")
-        plain = [name for name in allowed if name.encode() in get_public_key_algs()]
-        return tuple(dict.fromkeys([*(name for name in preferred if name in allowed), *plain]))
+        configured = _expand_algorithms(self._endpoint.settings.host_key_algorithms)
+        keys, ca_keys, _ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
+        preferred = list(_CERTIFICATE_ALGORITHMS if ca_keys else ())
+        for key in keys:
+            preferred += _RSA_ALGORITHMS if key.get_algorithm() == "ssh-rsa" else [key.get_algorithm()]
+        if self._endpoint.settings.host_key_algorithms:
+            plain = [name for name in configured if "-cert-" not in name]
+            names = [*(name for name in preferred if name in configured), *plain] or configured
+        else:
+            names = [*preferred, *_PLAIN_ALGORITHMS]
+        return supported_algorithms("server_host_key_algs", ",".join(dict.fromkeys(names)) or "none")
+
+    def revoked_keys_only(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys, _Keys]:
+        """Return no trusted keys, no trusted CA keys, and the revoked keys, for asyncssh's ``known_hosts`` argument.
+
+        asyncssh then asks the two methods below about every key that is not revoked. If it knew the trusted keys, it
+        would from 2.25 on request only their types, whatever ``algorithms`` says.
+        """
+        return [], [], self.known_hosts.match(host, addr, port)[2]
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Return whether the inventory pins the key. asyncssh calls this for a key that is in no known_hosts file."""
+        """Return whether a known_hosts file or the inventory has the host's key. asyncssh calls this method."""
+        if fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[0]):
+            return True
         self.presented_key, self._address = key, addr
         return fingerprint(key) in self._pins
 
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Reject a host certificate. asyncssh calls this only if the certificate's CA is in no known_hosts file."""
+        """Return whether a known_hosts file has the CA of the host's certificate, which asyncssh then verifies."""
+        if fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[1]):
+            return True
         self.presented_key, self._address = key, addr
         return False
 
@@ -163,8 +178,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.via:
             scan = f"ssh {endpoint.via.address} {scan}"
-        has_alias = endpoint.settings is not None and endpoint.settings.get("HostKeyAlias")
-        if endpoint.proxy_command or has_alias:  # ssh-keyscan supports neither
+        if endpoint.proxy_command or endpoint.settings.host_key_alias:  # ssh-keyscan supports neither
             config = ("-F", *endpoint.configs) if endpoint.configs != default_configs() else ()
             login = ("-p", str(endpoint.port), *(("-l", endpoint.user) if endpoint.user else ()), endpoint.address)
             scan = shlex.join(("ssh", *config, "-o", "StrictHostKeyChecking=ask", *login, "true"))
@@ -174,19 +188,29 @@ class HostKeyCheck(asyncssh.SSHClient):
         )
 
 
-class _KnownHosts(asyncssh.SSHKnownHosts):
+class _KnownHosts:
     """A set of known_hosts entries. As in OpenSSH, host names match case-insensitively, and no revocation is lost."""
 
-    def match(self, host: str, addr: str, port: int | None) -> Any:
-        """Return the entries for a host.
+    def __init__(self, lines: Sequence[str]) -> None:
+        # Before 2.25, asyncssh drops the keys that are revoked for `[host]:port` when it falls back to the bare host
+        # name. Revocations are therefore kept apart, as plain entries, and looked up under both names.
+        self._trusted = _import_entries([line for line in lines if not line.startswith("@revoked ")])
+        self._revoked = _import_entries([line.partition(" ")[2] for line in lines if line.startswith("@revoked ")])
 
-        When asyncssh falls back from `[host]:port` to the bare host name, it drops the keys that are revoked for
-        `[host]:port`. This method returns the revoked keys of both names.
-        """
+    def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys, _Keys]:
+        """Return a host's trusted keys, its trusted CA keys and its revoked keys."""
         host = host.lower()
-        keys, ca_keys, _, *x509 = super().match(host, addr, port)
-        revoked = [*self._match(host, addr, port)[2], *self._match(host, addr)[2]]
-        return (keys, ca_keys, revoked, *x509)
+        keys, ca_keys, *_ = self._trusted.match(host, addr, port)
+        return keys, ca_keys, [*self._revoked.match(host, addr, port)[0], *self._revoked.match(host, addr, None)[0]]
+
+
+def _expand_algorithms(configured: str) -> list[str]:
+    """Return the names that HostKeyAlgorithms stands for. `ssh -G` does this itself, unlike the built-in parser."""
+    defaults = [name for name in (*_CERTIFICATE_ALGORITHMS, *_PLAIN_ALGORITHMS) if not name.startswith("ssh-rsa")]
+    known = (*_CERTIFICATE_ALGORITHMS, *_PLAIN_ALGORITHMS, "ssh-rsa")
+    names = [name for item in configured.lstrip("+-^").split(",") for name in fnmatch.filter(known, item) or [item]]
+    others = [name for name in defaults if name not in names]
+    return {"+": defaults + names, "^": names + others, "-": others}.get(configured[:1], names)
 
 
 def _pin_fingerprint(pin: str) -> str:
@@ -194,7 +218,7 @@ def _pin_fingerprint(pin: str) -> str:
     return pin if pin.startswith("SHA256:") else fingerprint(asyncssh.import_public_key(pin))
 
 
-def _read_known_hosts(paths: tuple[Path, ...]) -> asyncssh.SSHKnownHosts:
+def _read_known_hosts(paths: tuple[Path, ...]) -> _KnownHosts:
     """Return the combined entries of the files. They are parsed once for all hosts, and again if a file changes."""
     return _parse_files(paths, tuple(_file_version(path) for path in paths))
 
@@ -208,26 +232,32 @@ def _file_version(path: Path) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=64)
-def _parse_files(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> asyncssh.SSHKnownHosts:
+def _parse_files(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> _KnownHosts:
     """Parse known_hosts files. ``versions`` is used only as a part of the cache key.
 
     The result is cached, because hundreds of hosts may share one long file, and parsing it takes longer than a login.
     """
-    entries = _KnownHosts()
+    lines: list[str] = []
     for path in paths:
-        _load(entries, path)
-    return entries
+        with contextlib.suppress(OSError):
+            lines += map(_normalize_entry, read_lines(path))
+    return _KnownHosts(lines)
 
 
-def _load(entries: asyncssh.SSHKnownHosts, path: Path) -> None:
-    """Add the entries of one file. As in OpenSSH, an invalid line is skipped, which is safe: it trusts no key."""
+def _import_entries(lines: Sequence[str]) -> asyncssh.SSHKnownHosts:
+    """Parse known_hosts lines. As in OpenSSH, an invalid line is skipped, which is safe: it trusts no key."""
     try:
-        lines = read_lines(path)
-    except OSError:
-        return
-    for line in lines:
-        with contextlib.suppress(ValueError):
-            entries.load(_normalize_entry(line))
+        return asyncssh.import_known_hosts("\n".join(lines))
+    except ValueError:
+        return asyncssh.import_known_hosts("\n".join(filter(_is_valid_entry, lines)))
+
+
+def _is_valid_entry(line: str) -> bool:
+    try:
+        asyncssh.import_known_hosts(line)
+    except ValueError:
+        return False
+    return True
 
 
 def _normalize_entry(line: str) -> str:

@@ -15,9 +15,8 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 from pathlib import Path
 
-from asyncssh.config import SSHClientConfig
-
-from orchestrator.adapters.ssh.config import read_config, settings_from_options
+from orchestrator.adapters.ssh.config import HostSettings, SettingsBuilder
+from orchestrator.adapters.ssh.config_files import read_config
 from orchestrator.core.timeouts import SSH_CONFIG_S
 from orchestrator.errors import UsageError, suggest_external
 
@@ -26,14 +25,6 @@ log = logging.getLogger(__name__)
 SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
 
 _ALWAYS_PRINTED = frozenset(("hostname", "port", "user"))
-_SINGLE_VALUE_OPTIONS = _ALWAYS_PRINTED | {
-    *("addressfamily", "bindaddress", "casignaturealgorithms", "certificatefile", "ciphers", "connecttimeout"),
-    *("gssapiauthentication", "gssapidelegatecredentials", "hostkeyalgorithms", "hostkeyalias", "identitiesonly"),
-    *("identityagent", "identityfile", "kbdinteractiveauthentication", "kexalgorithms", "macs"),
-    *("passwordauthentication", "preferredauthentications", "proxycommand", "proxyjump", "proxyusefdpass"),
-    *("pubkeyauthentication", "sendenv", "tcpkeepalive", "hostbasedauthentication", "enablesshkeysign"),
-}
-"""The options for which `ssh -G` prints one unquoted value per line."""
 
 _OptionValues = dict[str, list[str]]
 _Lookup = tuple[tuple[str, ...], str, str | None, int | None]
@@ -44,12 +35,12 @@ class SshConfigResolver:
 
     def __init__(self) -> None:
         self._locks: dict[_Lookup, threading.Lock] = {}
-        self._settings: dict[_Lookup, SSHClientConfig] = {}
+        self._settings: dict[_Lookup, HostSettings] = {}
 
-    def settings(self, configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig:
-        """Return the settings for one login, from `ssh -G` or else from the built-in parser in config.py.
+    def settings(self, configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> HostSettings:
+        """Return the settings for one login, from `ssh -G` or else from the built-in parser.
 
-        Raises UsageError, ConfigParseError or OSError.
+        Raises UsageError, ValueError or OSError.
         """
         lookup = (configs, address, user, port)
         with self._locks.setdefault(lookup, threading.Lock()):
@@ -65,7 +56,7 @@ def default_configs() -> tuple[str, ...]:
 
 def _settings_from_openssh(
     configs: tuple[str, ...], address: str, user: str | None, port: int | None
-) -> SSHClientConfig | None:
+) -> HostSettings | None:
     """Return the settings according to `ssh -G`.
 
     Return None if `ssh` is not installed or rejects the files, for example because of a byte order mark.
@@ -78,12 +69,14 @@ def _settings_from_openssh(
         dump = _dump_config([ssh, "-G", "-T", *options, *login, "--", address])
     if not dump.keys() >= _ALWAYS_PRINTED:
         return None
-    # `ssh -G` also prints OpenSSH's defaults. Drop them so that ours apply, such as the ciphers in connection.py.
-    defaults = _openssh_defaults(ssh)
-    configured = {
-        name: values for name, values in dump.items() if name in _ALWAYS_PRINTED or values != defaults.get(name)
-    }
-    return settings_from_options(address, _relevant_options(configured))
+    defaults, builder = _openssh_defaults(ssh), SettingsBuilder(address, user, port)
+    for name, values in dump.items():
+        # `ssh -G` also prints OpenSSH's defaults. Drop them so that ours apply, such as the ciphers in arguments.py.
+        is_configured = name in _ALWAYS_PRINTED or values != defaults.get(name)
+        if is_configured and not name.startswith("canonical"):  # the printed host name is already canonical
+            with contextlib.suppress(ValueError):  # a keyword that only OpenSSH has: `PubkeyAuthentication unbound`
+                builder.add(name, _split_words(name, values))
+    return builder.build()
 
 
 @cache
@@ -148,20 +141,15 @@ def _dump_config(argv: Sequence[str]) -> _OptionValues:
     return dump
 
 
-def _relevant_options(dump: _OptionValues) -> Iterator[tuple[str, list[str]]]:
-    """Yield the options that affect our connection, each with its arguments."""
-    for name, values in dump.items():
-        if name in _SINGLE_VALUE_OPTIONS:
-            yield from ((name, [value]) for value in values)
-        elif name == "setenv":
-            yield name, values
-        elif name == "rekeylimit":
-            size, _, time = values[0].partition(" ")
-            yield name, ["default" if size == "0" else size, *([] if time == "0" else [time])]
-        elif name == "globalknownhostsfile":
-            yield name, _split_paths(values[0])
-        elif name == "userknownhostsfile":
-            yield name, [path for printed in _split_paths(values[0]) for path in _in_both_homes(printed)]
+def _split_words(name: str, values: list[str]) -> list[str]:
+    """Return the words of an option. `ssh -G` prints most options with one unquoted word on each line."""
+    if name == "rekeylimit":
+        return values[0].split()
+    if name == "globalknownhostsfile":
+        return _split_paths(values[0])
+    if name == "userknownhostsfile":
+        return [path for printed in _split_paths(values[0]) for path in _in_both_homes(printed)]
+    return values
 
 
 def _split_paths(text: str) -> list[str]:

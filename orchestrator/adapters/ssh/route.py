@@ -11,17 +11,13 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import cast
 
-from asyncssh.config import ConfigParseError, SSHClientConfig
-
+from orchestrator.adapters.ssh.config import HostSettings
 from orchestrator.adapters.ssh.openssh import SshConfigResolver, default_configs
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.login import Login, parse_login
 from orchestrator.errors import UsageError, suggest_external
 
-DEFAULT_PORT = 22
-SYSTEM_KNOWN_HOSTS = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 _MAX_JUMPS = 8
 
 
@@ -35,42 +31,37 @@ class Endpoint:
         user: The login user. If it is empty, the ssh_config or the local user name decides.
         keys: The key files to offer. If there are none, the default files are tried.
         configs: The ssh_config files that apply.
-        known_as: The name under which the host key is stored in known_hosts files.
+        settings: What those files say about the host.
         known_hosts: The known_hosts files to search for the host key.
-        host_key_algorithms: The ssh_config's HostKeyAlgorithms, or empty if that option is not set.
-        ciphers: The ssh_config's Ciphers, or empty if that option is not set.
         pins: The host keys or fingerprints from the inventory. If there are any, no other key is trusted.
         via: The bastion through which the host is reached, if any.
         required_key: The key file that the inventory names. Unlike other key files, it must exist.
-        certificates: The ssh_config's CertificateFile paths.
-        identities_only: The ssh_config's IdentitiesOnly: whether to leave out the ssh-agent's other keys.
         agent: The path of the ssh-agent's socket, or empty if there is no agent.
         proxy_command: The ssh_config's ProxyCommand, or empty if none is used.
-        proxy_passes_socket: The ssh_config's ProxyUseFdpass: whether the ProxyCommand returns a connected socket.
-        connect_timeout_s: The ssh_config's ConnectTimeout, or 0 if that option is not set.
-        settings: All options that the ssh_config sets for the host.
     """
 
     name: str = field(compare=False)
     address: str
-    port: int
     user: str
     keys: tuple[str, ...]
     configs: tuple[str, ...]
-    known_as: str
+    settings: HostSettings
     known_hosts: tuple[Path, ...]
-    host_key_algorithms: str
-    ciphers: str
     pins: tuple[str, ...]
     via: Endpoint | None
     required_key: str = ""
-    certificates: tuple[str, ...] = ()
-    identities_only: bool = False
     agent: str = ""
     proxy_command: str = ""
-    proxy_passes_socket: bool = False
-    connect_timeout_s: float = 0
-    settings: SSHClientConfig | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def port(self) -> int:
+        """The port of the sshd."""
+        return self.settings.port
+
+    @property
+    def known_as(self) -> str:
+        """The name under which the host key is stored in known_hosts files."""
+        return self.settings.host_key_alias or self.settings.hostname
 
     def __str__(self) -> str:
         return f"[{self.address}]:{self.port}" if ":" in self.address else f"{self.address}:{self.port}"
@@ -118,37 +109,28 @@ def _ssh_config_endpoint(
     """Return an endpoint as the ssh_config alone defines it. ``jumps_so_far`` are the ProxyJumps followed so far."""
     try:
         settings = resolver.settings(configs, login.address, login.user, login.port)
-    except (ConfigParseError, OSError) as error:
+    except (ValueError, OSError) as error:
         raise UsageError(f"cannot read the ssh_config: {error}; correct it, or set `config: none`") from error
     return Endpoint(
         name=name,
         address=login.address,
-        port=login.port or cast(int, settings.get("Port", DEFAULT_PORT)),
         user=login.user,
-        keys=_option_files(settings, "IdentityFile"),
+        keys=settings.identity_file,
         configs=configs,
-        known_as=cast(str, settings.get("HostKeyAlias") or settings.get("Hostname", login.address)),
-        known_hosts=_known_hosts_files(settings),
-        host_key_algorithms=cast(str, settings.get("HostKeyAlgorithms", "")),
-        ciphers=cast(str, settings.get("Ciphers", "")),
-        pins=(),
-        via=via or _proxy_jump(resolver, settings, configs, jumps_so_far),
-        certificates=_option_files(settings, "CertificateFile"),
-        identities_only=bool(settings.get("IdentitiesOnly")),
-        agent=_agent_socket(settings),
-        proxy_command="" if via else cast(str, settings.get("ProxyCommand") or ""),
-        proxy_passes_socket=bool(settings.get("ProxyUseFdpass")),
-        connect_timeout_s=cast(int, settings.get("ConnectTimeout", 0)),
         settings=settings,
+        known_hosts=tuple(map(Path, (*settings.user_known_hosts_file, *settings.global_known_hosts_file))),
+        pins=(),
+        via=via or _proxy_jump(resolver, settings.proxy_jump, configs, jumps_so_far),
+        agent=_agent_socket(settings.identity_agent),
+        proxy_command="" if via else settings.proxy_command,
     )
 
 
 def _proxy_jump(
-    resolver: SshConfigResolver, settings: SSHClientConfig, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
+    resolver: SshConfigResolver, jumps: str, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
 ) -> Endpoint | None:
     """Return the last bastion in the ProxyJump option, or None. Its ``via`` leads to the earlier bastions."""
-    jumps = cast(str | None, settings.get("ProxyJump"))
-    if not jumps or jumps.lower() == "none":
+    if not jumps:
         return None
     if len(jumps_so_far) >= _MAX_JUMPS:
         raise UsageError(
@@ -172,25 +154,8 @@ def _config_files(inventory_config: str | None) -> tuple[str, ...]:
     return default_configs()
 
 
-def _option_files(settings: SSHClientConfig, option: str) -> tuple[str, ...]:
-    """Return the files that an option names. They need not exist, because OpenSSH skips missing files."""
-    files = cast(list[str], settings.get(option, []))
-    return tuple(dict.fromkeys(os.path.expanduser(file) for file in files))  # noqa: PTH111 - Path raises for `~nobody`
-
-
-def _agent_socket(settings: SSHClientConfig) -> str:
+def _agent_socket(agent: str) -> str:
     """Return the path of the ssh-agent's socket (ssh_config(5), IdentityAgent), or an empty string if there is none."""
-    agent = cast(str | None, settings.get("IdentityAgent", "SSH_AUTH_SOCK"))
-    if agent is None:
-        return ""
     if agent == "SSH_AUTH_SOCK" or agent.startswith("$"):
         return os.environ.get(agent.removeprefix("$"), "")
-    return os.path.expanduser(agent)  # noqa: PTH111 - Path raises for `~nobody`
-
-
-def _known_hosts_files(settings: SSHClientConfig) -> tuple[Path, ...]:
-    """Return the known_hosts files that OpenSSH would read. A value of `none` never disables the key check."""
-    user_files = settings.get("UserKnownHostsFile", ["~/.ssh/known_hosts", "~/.ssh/known_hosts2"])
-    system_files = settings.get("GlobalKnownHostsFile", [str(path) for path in SYSTEM_KNOWN_HOSTS])
-    files = (*cast(list[str], user_files), *cast(list[str], system_files))
-    return tuple(Path(file).expanduser() for file in files if file.lower() != "none")
+    return agent

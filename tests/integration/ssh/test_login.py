@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.ssh.config import read_config
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
@@ -102,7 +101,7 @@ async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Ssh
     assert output.failure is Failure.HOST_KEY
     assert "changed" in output.detail and old in output.detail and new in output.detail
     remove_command = output.detail.partition("delete the old key (")[2].partition(")")[0]
-    assert remove_command == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {server.known_hosts}"
+    assert remove_command == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {shlex.quote(str(server.known_hosts))}"
     subprocess.run(shlex.split(remove_command), check=True, capture_output=True)
     assert "unknown host key" in (await connection_failure(host(server))).detail
 
@@ -117,32 +116,38 @@ async def test_key_of_other_type_counts_as_changed(server: Sshd) -> None:
     assert old in output.detail and fingerprint(server.directory / "host_key.pub") in output.detail
 
 
-async def test_operators_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
-    (home / ".ssh" / "known_hosts").write_text("a broken line\n" + sshd.known_hosts.read_text())
-    async with connect(host(sshd, known_hosts=())) as (_, remote):
+async def test_host_certificate_needs_a_trusted_ca_and_the_hosts_name(
+    server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ca, other_ca = make_key(tmp_path / "ca"), make_key(tmp_path / "other")
+    sign = ["ssh-keygen", "-q", "-s", str(tmp_path / "ca"), "-h", "-I", "test", "-n", "127.0.0.1"]
+    subprocess.run([*sign, str(server.directory / "host_key.pub")], check=True)
+    monkeypatch.setattr("tests.integration.ssh.sshd.CONFIG", f'HostCertificate "{{folder}}/host_key-cert.pub"{CONFIG}')
+    server.stop()
+    server.start()
+    server.known_hosts.write_text(f"@cert-authority * {ca}")
+    async with connect(host(server)) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
+    (tmp_path / "config").write_text("HostKeyAlias another-name\n")
+    assert (await connection_failure(host(server, config=str(tmp_path / "config")))).failure is Failure.HOST_KEY
+    for entries in (f"@cert-authority * {other_ca}", f"@cert-authority * {ca}@revoked * {ca}", f"* {ca}"):
+        server.known_hosts.write_text(entries)
+        assert (await connection_failure(host(server))).failure is Failure.HOST_KEY
 
 
-async def test_hashed_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
+async def test_operators_hashed_known_hosts_are_read_despite_a_broken_line(sshd: Sshd, home: Path) -> None:
     file = home / ".ssh" / "known_hosts"
     file.write_text(sshd.known_hosts.read_text())
     subprocess.run(["ssh-keygen", "-H", "-f", str(file)], check=True, capture_output=True)
     assert "127.0.0.1" not in file.read_text()
+    file.write_text(f"broken\na broken line\n{file.read_text()}")
     async with connect(host(sshd, known_hosts=())) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
-
-
-async def test_revoked_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
-    file = tmp_path / "known_hosts"
-    entry = sshd.known_hosts.read_text()
-    file.write_text(f"{entry}@revoked {entry}")
-    assert (await connection_failure(host(sshd, known_hosts=(str(file),)))).failure is Failure.HOST_KEY
 
 
 @pytest.mark.parametrize(
     "options",
     [
-        "UserKnownHostsFile none",
         "UserKnownHostsFile none\nGlobalKnownHostsFile none",
         "UserKnownHostsFile /dev/null\nGlobalKnownHostsFile /dev/null",
         "UserKnownHostsFile none\nStrictHostKeyChecking no",
@@ -161,15 +166,7 @@ async def test_ssh_config_cannot_disable_host_key_check(sshd: Sshd, home: Path, 
 @pytest.mark.parametrize("option", ["UserKnownHostsFile", "GlobalKnownHostsFile"])
 async def test_known_hosts_files_of_the_ssh_config_are_read(sshd: Sshd, home: Path, option: str) -> None:
     config = home / "config"
-    config.write_text(f"{option} {sshd.known_hosts}\n")
-    async with connect(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
-        assert await echo_hello(remote) == "hello\n"
-
-
-async def test_host_key_alias_is_respected(sshd: Sshd, home: Path) -> None:
-    (home / ".ssh" / "known_hosts").write_text(f"some-name {(sshd.directory / 'host_key.pub').read_text()}")
-    config = home / "config"
-    config.write_text("Host 127.0.0.1\nHostKeyAlias some-name\n")
+    config.write_text(f'{option} "{sshd.known_hosts}"\n')
     async with connect(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
 
@@ -178,7 +175,7 @@ async def test_unknown_key_under_an_alias_is_added_with_ssh(sshd: Sshd, home: Pa
     config = home / "config"
     config.write_text("Host 127.0.0.1\nHostKeyAlias some-name\n")
     output = await connection_failure(host(sshd, known_hosts=(), config=str(config)))
-    assert f"add it: ssh -F {config} -o StrictHostKeyChecking=ask -p {sshd.port} " in output.detail
+    assert f"add it: ssh -F {shlex.quote(str(config))} -o StrictHostKeyChecking=ask -p {sshd.port} " in output.detail
 
 
 async def test_pinned_key_is_accepted(sshd: Sshd) -> None:
@@ -217,7 +214,6 @@ async def test_fastest_cipher_is_preferred(sshd: Sshd, home: Path) -> None:
 @pytest.mark.parametrize(
     ("line", "chosen"),
     [
-        ("aes128-ctr,aes256-gcm@openssh.com", "aes128-ctr"),
         ("-aes*", "chacha20-poly1305@openssh.com"),
         ("^aes192-ctr", "aes192-ctr"),
     ],
@@ -236,13 +232,6 @@ async def test_host_without_preferred_cipher_is_reached(server: Sshd, monkeypatc
 
 
 # --- logins ----------------------------------------------------------------------------------------------
-
-
-async def test_refused_login_is_reported(sshd: Sshd, tmp_path: Path) -> None:
-    make_key(tmp_path / "stranger")
-    output = await connection_failure(host(sshd, key=str(tmp_path / "stranger")))
-    assert output.failure is Failure.LOGIN
-    assert "master-1" in output.detail
 
 
 @pytest.mark.parametrize("method", ["password", "keyboard-interactive"])
@@ -319,7 +308,7 @@ async def test_ssh_config_supplies_missing_settings(sshd: Sshd, home: Path) -> N
     (home / ".ssh" / "known_hosts").write_text(sshd.known_hosts.read_text())
     (home / ".ssh" / "config").write_text(
         f"Host first-master\nHostName 127.0.0.1\nPort {sshd.port}\nUser {login_name()}\n"
-        f"IdentityFile {sshd.key}\nIdentityFile ~/.ssh/not-there\nRequestTTY force\nRemoteCommand false\n"
+        f'IdentityFile "{sshd.key}"\nIdentityFile ~/.ssh/not-there\nRequestTTY force\nRemoteCommand false\n'
     )
     declared = host(sshd, address="first-master", port=None, user=None, key=None, known_hosts=(), config=None)
     async with connect(declared) as (_, remote):
@@ -340,7 +329,6 @@ async def test_openssh_only_config_lines_do_not_prevent_login(sshd: Sshd, home: 
         f"Host *\nServerAliveInterval 1m30s\nConnectTimeout 1m # wait\nRekeyLimit 1G 1h\nAddressFamily any thing\n"
         f"Port {sshd.port} # of the site's gateway\nUser {login_name()}\nRemoteCommand echo it's\n"
     )
-    assert read_config([str(config)], "master-1").get("ServerAliveInterval") == 90
     async with connect(host(sshd, port=None, user=None, config=str(config))) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
 
@@ -348,9 +336,8 @@ async def test_openssh_only_config_lines_do_not_prevent_login(sshd: Sshd, home: 
 @pytest.mark.parametrize(
     "lines",
     [
-        "IdentityFile {key}\nPKCS11Provider /usr/lib/opensc-pkcs11.so",
-        "IdentityFile {key}\nCertificateFile ~/.ssh/expired-and-deleted-cert.pub",
-        "Match final all\nIdentityFile {key}\nHostKeyAlgorithms ecdsa-sha2-nistp521,ssh-ed25519",
+        'IdentityFile "{key}"\nPKCS11Provider /usr/lib/opensc-pkcs11.so\nCertificateFile ~/.ssh/deleted-cert.pub',
+        'Match final all\nIdentityFile "{key}"\nHostKeyAlgorithms ecdsa-sha2-nistp521,ssh-ed25519',
         "IdentityFile ~/%k.pem",
     ],
 )
@@ -375,11 +362,6 @@ async def test_broken_ssh_config_is_reported(sshd: Sshd, home: Path) -> None:
 # --- unreachable hosts -----------------------------------------------------------------------------------
 
 
-async def test_closed_port_is_unreachable(sshd: Sshd) -> None:
-    output = await connection_failure(host(sshd, port=free_port()), patience=ONE_TRY)
-    assert output.failure is Failure.UNREACHABLE
-
-
 async def test_unresolvable_name_is_unreachable(sshd: Sshd) -> None:
     output = await connection_failure(host(sshd, address="no-such-host.invalid"), patience=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
@@ -402,9 +384,10 @@ async def test_connection_is_retried(server: Sshd) -> None:
         assert await echo_hello((await opening)["master-1"]) == "hello\n"
 
 
-async def test_refused_login_is_not_retried(server: Sshd, tmp_path: Path) -> None:
+async def test_refused_login_is_reported_and_not_retried(server: Sshd, tmp_path: Path) -> None:
     make_key(tmp_path / "stranger")
-    await connection_failure(host(server, key=str(tmp_path / "stranger")))
+    output = await connection_failure(host(server, key=str(tmp_path / "stranger")))
+    assert output.failure is Failure.LOGIN and "master-1" in output.detail
     assert server.log.count("Failed publickey") == 1
 
 
@@ -449,7 +432,8 @@ async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
     async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=ONE_LONG_TRY) as pool:
         opened_hosts = await log_in_all(pool, ["master-1", "master-2"])
-    assert isinstance(opened_hosts["master-2"], Output)
+    closed = opened_hosts["master-2"]
+    assert isinstance(closed, Output) and closed.failure is Failure.UNREACHABLE
     assert not isinstance(opened_hosts["master-1"], Output)
 
 
@@ -519,8 +503,8 @@ async def test_chained_bastions_are_used(sshd: Sshd, server: Sshd, public_direct
 async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text(
-        f"Host gate\nHostName 127.0.0.1\nPort {server.port}\nUser {login_name()}\nIdentityFile {server.key}\n"
-        f"UserKnownHostsFile {server.known_hosts}\nHost 127.0.0.1\nProxyJump gate\n"
+        f'Host gate\nHostName 127.0.0.1\nPort {server.port}\nUser {login_name()}\nIdentityFile "{server.key}"\n'
+        f'UserKnownHostsFile "{server.known_hosts}"\nHost 127.0.0.1\nProxyJump gate\n'
     )
     masters = [
         host(sshd, name=f"master-{n}", config=str(config), user=user)

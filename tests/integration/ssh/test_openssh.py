@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 import resource
+import shlex
 import shutil
 import subprocess
 import sys
@@ -21,7 +22,7 @@ from orchestrator.adapters.ssh.pool import MAX_CONCURRENT_LOOKUPS, ConnectionPoo
 from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.errors import UsageError
 from tests.integration.ssh.conftest import TEXTS, host, inventory
-from tests.integration.ssh.sshd import Sshd, free_port, login_name, make_key
+from tests.integration.ssh.sshd import CONFIG, Sshd, free_port, login_name, make_key
 
 LONG_TIMEOUTS = Timeouts(connect_timeout_s=30, connect_tries=1)
 NETCAT = """
@@ -54,7 +55,7 @@ class Laptop:
     server: Sshd
 
     def expand(self, text: str) -> str:
-        netcat = f"{sys.executable} -IS {self.directory}/netcat.py"
+        netcat = shlex.join((sys.executable, "-IS", str(self.directory / "netcat.py")))
         return text.format(dir=self.directory, port=self.server.port, key=self.server.key, nc=netcat)
 
     def config(self, lines: str) -> Path:
@@ -94,11 +95,13 @@ class Laptop:
 @pytest.fixture(scope="module")
 def laptop(public_directory: Path) -> Iterator[Laptop]:
     directory = public_directory / "laptop"
-    server = Sshd.make(directory)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("tests.integration.ssh.sshd.CONFIG", f"AcceptEnv TEST_*\n{CONFIG}")
+        server = Sshd.make(directory)
     (directory / "netcat.py").write_text(NETCAT)
     host_key = (directory / "host_key.pub").read_text()
     (directory / "known hosts").write_text(f"[127.0.0.1]:{server.port},alias {host_key}")
-    agent_keys = [*(f"wrong-{number}" for number in range(7)), "held", "vault", "vault-rsa"]
+    agent_keys = [*(f"wrong-{number}" for number in range(7)), "held", "vault", "vault-rsa", "loaded"]
     public = {name: make_key(directory / name, kind="rsa" if "rsa" in name else "ed25519") for name in agent_keys}
     make_key(directory / "signed")
     with (directory / "authorized_keys").open("a") as keys:
@@ -107,10 +110,11 @@ def laptop(public_directory: Path) -> Iterator[Laptop]:
         try:
             assert agent.stdout and agent.stdout.readline()
             environment = os.environ | {"SSH_AUTH_SOCK": str(directory / "agent")}
-            subprocess.run(["ssh-add", "-q", *agent_keys], cwd=directory, env=environment, check=True)
             sign = ["ssh-keygen", "-q", "-s", "ca", "-I", "test", "-n", login_name()]
+            subprocess.run([*sign, "loaded.pub"], cwd=directory, check=True)
+            subprocess.run(["ssh-add", "-q", *agent_keys], cwd=directory, env=environment, check=True)
             subprocess.run([*sign, "vault.pub", "vault-rsa.pub", "signed.pub"], cwd=directory, check=True)
-            for name in agent_keys:
+            for name in (*agent_keys, "loaded-cert.pub"):
                 (directory / name).unlink()
             shutil.copy(server.key, directory / "id-127.0.0.1-m1")
             yield Laptop(directory, server)
@@ -127,17 +131,15 @@ def _environment(laptop: Laptop, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
 
 
-AGENT = "IdentityAgent {dir}/agent\n"
-KEY = "IdentityFile {key}\n"
+AGENT = 'IdentityAgent "{dir}/agent"\n'
+KEY = 'IdentityFile "{key}"\n'
 LOGINS = {
-    "public key file": AGENT + "IdentityFile {dir}/held.pub",
-    "public key file only": AGENT + "IdentityFile {dir}/held.pub\nIdentitiesOnly yes",
-    "agent in a variable": "IdentityAgent $MY_AGENT\nIdentityFile {dir}/held",
-    "named key before the agent's": AGENT + "IdentityFile {dir}/held",
-    "certificate for the agent's key": AGENT + "IdentityFile {dir}/vault\nCertificateFile {dir}/vault-cert.pub",
-    "certificate beside the agent's RSA key": AGENT + "IdentityFile {dir}/vault-rsa\nIdentitiesOnly yes",
-    "certificate beside a key file": "IdentityFile {dir}/signed",
-    "tokens": "IdentityFile {dir}/id-%h-%n",
+    "public key file": AGENT + 'IdentityFile "{dir}/held.pub"\nIdentitiesOnly yes',
+    "named key before those of an agent in a variable": 'IdentityAgent $MY_AGENT\nIdentityFile "{dir}/held"',
+    "certificate for the agent's key": AGENT + 'IdentityFile "{dir}/vault"\nCertificateFile "{dir}/vault-cert.pub"',
+    "certificate beside the agent's RSA key": AGENT + 'IdentityFile "{dir}/vault-rsa"\nIdentitiesOnly yes',
+    "certificate beside a key file": 'IdentityFile "{dir}/signed"',
+    "tokens": 'IdentityFile "{dir}/id-%h-%n"',
     "shell syntax in a proxy": KEY + "ProxyCommand={nc} $(printf '%%s' \"${{UNSET:-%p}}\") # it's a comment",
     "proxy that passes its socket": KEY + "ProxyUseFdpass yes\nProxyCommand {nc} %p pass",
     "proxy before jump": KEY + "Host m1\nProxyCommand {nc} %p\nProxyJump gate",
@@ -145,12 +147,26 @@ LOGINS = {
     "no proxy before jump": KEY + "Host m1\nProxyCommand none\nProxyJump gate",
     "jump behind a proxy": KEY + "Host m1\nProxyJump gate\nHost gate\nProxyCommand {nc} %p",
     "alias and algorithms": KEY + "HostKeyAlias ALIAS\nHostKeyAlgorithms +ssh-rsa\nMACs -*sha1*\nRekeyLimit 1G",
-    "CRLF and accents": "# J\u00f6rg's\u2028Port 1\r\n\tidentityfile = {key}\r\nSetEnv A=b C=d\r",
+    "CRLF and accents": '# J\u00f6rg\'s\u2028Port 1\r\n\tidentityfile = "{key}"\r\nSetEnv A=b C=d\r',
 }
 REFUSALS = {
-    "no agent": "IdentityFile {dir}/held.pub",
-    "only another key": AGENT + "IdentityFile {dir}/wrong-0.pub\nIdentitiesOnly yes",
+    "no agent": 'IdentityFile "{dir}/held.pub"',
+    "only another key": AGENT + 'IdentityFile "{dir}/wrong-0.pub"\nIdentitiesOnly yes',
     "other host key type": KEY + "HostKeyAlgorithms ecdsa-sha2-nistp256",
+    "host key type removed": KEY + "HostKeyAlgorithms -*ed25519*",
+    "other key exchange": KEY + "KexAlgorithms diffie-hellman-group14-sha1",
+    "other address family": KEY + "AddressFamily inet6",
+    "keys turned off": KEY + "PubkeyAuthentication no",
+    "keys not preferred": KEY + "PreferredAuthentications password",
+}
+SAME_SETTINGS = {
+    "patterns": "Host m? !m2\nUser one\nHost * !m1\nBindAddress 127.0.0.2\nHost *\nUser two",
+    "conditions": "HostName %h.example\nMatch host *.example !originalhost m2 user *\nUser one\nMatch !all\nPort 1",
+    "commands": 'Match exec "test %n = m2"\nUser one\nMatch exec "test %n = m1"\nUser two',
+    "final pass": "Match final host 127.0.0.1\nUser one\n" + KEY,
+    "included files": 'Include "{dir}/included-*" "{dir}/missing"\nConnectTimeout 1m30s # after them',
+    "switches": "TCPKeepAlive no\nChallengeResponseAuthentication no\nPasswordAuthentication no\nIdentityAgent none",
+    "lists": 'SendEnv A B\nSendEnv C\nSetEnv "D=e f" G=h=i\nSetEnv J=k\nRekeyLimit 4096 60\nIdentityFile ~/%r-%p',
 }
 
 
@@ -182,6 +198,37 @@ async def test_login_fails_when_ssh_fails(laptop: Laptop, case: str, monkeypatch
             await laptop.log_in(endpoint)
 
 
+@pytest.mark.parametrize("case", SAME_SETTINGS)
+def test_built_in_parser_agrees_with_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    (laptop.directory / "included-1").write_text("User one\nHost other\nPort 1\n")
+    (laptop.directory / "included-2").write_text("User two\nHostKeyAlias two\nHost other\n")
+    from_ssh, built_in = resolve_both_ways(laptop, laptop.config(SAME_SETTINGS[case]), monkeypatch)
+    assert built_in.settings == from_ssh.settings
+
+
+async def test_options_reach_the_connection(laptop: Laptop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TEST_SENT", "sent")
+    config = laptop.config(
+        KEY + "Ciphers aes192-ctr\nMACs hmac-sha2-512\nBindAddress 127.0.0.2\n"
+        'SendEnv TEST_S*\nSetEnv "TEST_GIVEN=a b=c"'
+    )
+    for endpoint in resolve_both_ways(laptop, config, monkeypatch):
+        link = Connection(endpoint, None, LONG_TIMEOUTS)
+        try:
+            connection = await link.ensure_connected()
+            result = await connection.run('echo "${SSH_CLIENT%% *},$TEST_SENT,$TEST_GIVEN"')
+            assert result.stdout == "127.0.0.2,sent,a b=c\n"
+            assert connection.get_extra_info("send_cipher") == "aes192-ctr"
+            assert connection.get_extra_info("send_mac") == "hmac-sha2-512"
+        finally:
+            await link.close()
+
+
+async def test_certificate_in_the_agent_is_offered_for_its_key(laptop: Laptop) -> None:
+    config = laptop.config(AGENT + 'IdentityFile "{dir}/loaded.pub"\nIdentitiesOnly yes')
+    assert (await laptop.log_in(laptop.endpoint(config))).startswith("ED25519-CERT ")
+
+
 async def test_canonical_name_selects_its_settings(laptop: Laptop) -> None:
     """OpenSSH canonicalizes the address 127.1 without a name server."""
     config = laptop.config("CanonicalizeHostname yes\nHost 127.0.0.1\n" + KEY)
@@ -210,7 +257,7 @@ async def test_config_with_a_bom_is_read(laptop: Laptop, encoding: str) -> None:
 async def test_revoked_key_is_refused_like_ssh_does(laptop: Laptop, tmp_path: Path, text: str) -> None:
     key = " ".join((laptop.directory / "host_key.pub").read_text().split()[:2])
     (tmp_path / "known").write_bytes(text.format(key=key, entry=f"[127.0.0.1]:{laptop.server.port} {key}").encode())
-    config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known")
+    config = laptop.config(f'{KEY}UserKnownHostsFile "{tmp_path}/known"')
     assert laptop.ssh(config) is None
     with pytest.raises(SshError, match="host key revoked"):
         await laptop.log_in(laptop.endpoint(config))
@@ -224,7 +271,7 @@ async def test_stderr_of_a_proxy_is_in_the_error(laptop: Laptop) -> None:
 
 async def test_hanging_proxy_is_stopped_with_its_children(laptop: Laptop, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "alive")
-    config = laptop.config(f"ProxyCommand sh -c 'sleep 600 3>{tmp_path}/alive & wait'")
+    config = laptop.config(f"ProxyCommand sh -c 'sleep 600 3>\"$0\" & wait' '{tmp_path}/alive'")
     login = asyncio.create_task(laptop.log_in(laptop.endpoint(config)))
     with await asyncio.to_thread((tmp_path / "alive").open) as alive:
         login.cancel()
@@ -242,7 +289,7 @@ async def test_connect_timeout_of_ssh_config_extends_login_timeout(laptop: Lapto
 
 
 async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp_path: Path) -> None:
-    config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known\nProxyCommand {{nc}} %p")
+    config = laptop.config(f'{KEY}UserKnownHostsFile "{tmp_path}/known"\nProxyCommand {{nc}} %p')
     with pytest.raises(SshError, match="then add it: ssh -F") as raised:
         await laptop.log_in(laptop.endpoint(config))
     command = raised.value.detail.partition("then add it: ")[2].replace("Checking=ask", "Checking=accept-new")
@@ -253,10 +300,10 @@ async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp
 async def test_lookups_are_concurrent_and_bounded(laptop: Laptop, tmp_path: Path) -> None:
     marks, probe = tmp_path / "marks", tmp_path / "probe"
     probe.write_text(
-        f"echo 1 >>{marks}; until [ $(wc -l <{marks}) -ge {MAX_CONCURRENT_LOOKUPS} ]; do sleep 0.05; "
-        f"done; echo -1 >>{marks}"
+        f"echo 1 >>'{marks}'; until [ $(wc -l <'{marks}') -ge {MAX_CONCURRENT_LOOKUPS} ]; do sleep 0.05; "
+        f"done; echo -1 >>'{marks}'"
     )
-    config, port = laptop.config(f'HostName 127.0.0.1\nMatch exec "sh {probe}"'), free_port()
+    config, port = laptop.config(f"HostName 127.0.0.1\nMatch exec \"sh '{probe}'\""), free_port()
     hosts = [host(laptop.server, name=f"m{n}", address=f"m{n}", port=port, config=str(config)) for n in range(12)]
     async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=LONG_TIMEOUTS) as pool:
         await pool.open([master.name for master in hosts])

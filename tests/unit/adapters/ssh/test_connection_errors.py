@@ -8,6 +8,7 @@ from typing import cast
 
 import pytest
 
+from orchestrator.adapters.ssh.config import HostSettings
 from orchestrator.adapters.ssh.connection import _classify_login_error
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.route import Endpoint
@@ -45,6 +46,6 @@ def test_network_error_in_plain_words(error: Exception, words: str) -> None:
 
 def test_port_of_ipv6_address_is_outside_of_brackets() -> None:
     def format_endpoint(address: str) -> str:
-        return str(Endpoint("m1", address, 22, "", (), (), address, (), "", "", (), None))
+        return str(Endpoint("m1", address, "", (), (), HostSettings(), (), (), None))
 
     assert (format_endpoint("::1"), format_endpoint("10.0.0.1")) == ("[::1]:22", "10.0.0.1:22")

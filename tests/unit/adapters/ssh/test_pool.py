@@ -17,6 +17,7 @@ from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
+from orchestrator.adapters.text_decoding import read_lines
 from orchestrator.core.inventory.declared import Policies, Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
@@ -162,13 +163,12 @@ def test_known_hosts_file_is_read_once_for_all_hosts(tmp_path: Path, monkeypatch
     file = tmp_path / "known_hosts"
     file.write_text("".join(f"{name} {KEY}\n" for name in NAMES[:100]))
     read: list[Path] = []
-    load = known_hosts._load
 
-    def counted(known: asyncssh.SSHKnownHosts, path: Path) -> None:
+    def counted(path: Path) -> list[str]:
         read.append(path)
-        load(known, path)
+        return read_lines(path)
 
-    monkeypatch.setattr(known_hosts, "_load", counted)
+    monkeypatch.setattr(known_hosts, "read_lines", counted)
 
     def knows(name: str) -> bool:
         host = Host(name=name, role=Role.WORKER, address=name, node=name, config="none", known_hosts=(str(file),))
