@@ -5,6 +5,8 @@ from pathlib import Path
 
 FOLDER = Path(__file__).parents[1] / "releases"
 RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/inventory.yml"))
+ARCHIVED_KEY, ARCHIVED_VALUE = "/registry/archived", "only in the WAL archive"
+"""The first write after the scheduled backup."""
 
 
 def written_by(release, name):

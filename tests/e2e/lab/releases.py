@@ -17,12 +17,16 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
+from tests.support.releases import ARCHIVED_KEY, ARCHIVED_VALUE
+from tests.support.snapshots import make_snapshot
 
 ROOT = Path(__file__).parents[3]
 STATE = "/var/lib/orchestrator"
+BACKUPS = "/run/etcd-backups"
+"""Not on etcd's disk, where the archiver's limits would depend on this machine's free space."""
 _REMOVE_SCHEDULE = (
-    "systemctl disable --now orchestrator-backup-lab.timer; "
-    "rm -rf /etc/systemd/system/orchestrator-backup-lab.* /etc/tmpfiles.d/orchestrator-* /var/backups/etcd-lab"
+    "systemctl disable --now orchestrator-backup-lab.timer orchestrator-wal-lab.timer; "
+    f"rm -rf /etc/systemd/system/orchestrator-*-lab.* /etc/tmpfiles.d/orchestrator-* {BACKUPS}"
 )
 
 
@@ -54,8 +58,12 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
         assert ended.code == 0, ended
 
     succeeds("backup", "--to", work / "backups")
-    succeeds("backup", "schedule", "--confirm", "lab")
+    succeeds("backup", "schedule", "--confirm", "lab", "--folder", BACKUPS, "--wal")
     lab.exec("master-1", ["systemctl", "start", "orchestrator-backup-lab"])
+    lab.put(ARCHIVED_KEY, ARCHIVED_VALUE)
+    for _ in range(50):  # only a full segment of 64 MB is archived
+        lab.put("/registry/ballast", "x" * 1_400_000)
+    lab.exec("master-1", ["systemctl", "start", "orchestrator-wal-lab"])
     (snapshot,) = (work / "backups").glob("*.db")
     succeeds("plan", "--snapshot", snapshot, "--override", "quorum-healthy", "-o", work / "plan.json")
     with laptop.start("apply", work / "plan.json", "--confirm", "lab") as process:
@@ -67,7 +75,8 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
     files = {
         "inventory.yml": inventory.read_bytes(),
         "backup.json": snapshot.with_suffix(".json").read_bytes(),
-        "scheduled-backup.json": lab.exec("master-1", ["sh", "-c", "cat /var/backups/etcd-lab/*.json"]).encode(),
+        "scheduled-backup.json": lab.exec("master-1", ["sh", "-c", f"cat {BACKUPS}/*.json"]).encode(),
+        "backup-folder.tar.gz": _backup_folder(lab),
         "plan.json.gz": (work / "plan.json").read_bytes(),
         "journal.jsonl.gz": (laptop.home / "state/orchestrator/lab" / run / "journal.jsonl").read_bytes(),
         "host.json.gz": json.dumps(_host_files(lab, run), indent=1).encode(),
@@ -77,11 +86,16 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
         (target / name).write_bytes(gzip.compress(content, mtime=0) if name.endswith(".gz") else content)
 
 
+def _backup_folder(lab: Lab) -> bytes:
+    """Return a tar archive of the first master's scheduled backup and WAL archive."""
+    return subprocess.check_output(["docker", "exec", lab.container("master-1"), "tar", "-c", "-C", BACKUPS, "."])
+
+
 def _host_files(lab: Lab, run: str) -> dict[str, str]:
     """Read the first master's run state and schedule, by path."""
     find = (
-        f"find {STATE}/claim {STATE}/hold {STATE}/backup-lab.sh {STATE}/{run} /var/backups/etcd-lab/.good "
-        "/var/backups/etcd-lab/.last /etc/systemd/system/orchestrator-backup-lab.* -type f "
+        f"find {STATE}/claim {STATE}/hold {STATE}/*-lab.sh {STATE}/{run} {BACKUPS}/.good {BACKUPS}/.last "
+        "/etc/systemd/system/orchestrator-*-lab.* -type f "
         "! -name '*.db' ! -name plan.json ! -name act ! -name run ! -name reserve ! -name log ! -name 'relay*' "
         "! -name '*.part*'"
     )
@@ -92,11 +106,13 @@ def main() -> None:
     commit, name = sys.argv[1], sys.argv[-1]
     lab = Lab.from_environment()
     lab.up()
+    lab.seed(make_snapshot(lab.folder / "snapshots", keys=20, value_bytes=16))  # the backup goes into the repository
     with tempfile.TemporaryDirectory(prefix="ops-", dir="/srv") as work:  # the files will contain this path
         record(lab, commit, ROOT / "tests/releases" / name, Path(work))
     for master in MASTERS:
         lab.exec(master.name, ["sh", "-c", _REMOVE_SCHEDULE])
     lab.reset()
+    lab.seed(lab.first_snapshot())
 
 
 if __name__ == "__main__":
