@@ -12,23 +12,19 @@ define HELP
 Test (see tests/README.md):
   make check           ruff, mypy and the unit tests; needs only Python
   make test            check, shellcheck, the simulator and the integration tests; Linux, no root, no Docker
-  make e2e             every distribution restored in containers; needs root, and says what it installs
+  make e2e             the installed wheel, and restores of real Kubernetes; needs root, and says what it installs
+  make e2e-full        what is too slow for CI: faults, other layouts, other etcd versions, upgrades; before a release
 Try:
   make demo            a small cluster on this machine, damaged, restored and rolled forward; no root, no Docker
   make lab-up          Kublr with stand-ins, in Docker; lab-reset, lab-down
   make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest; real-down
-Soak, outside CI:
+Soak:
   make simulate        random crashes on simulated hosts: RUNS=1000; simulate-all has a fault at every point
   make test-shells     every host script with dash, bash and busybox
-  make test-versions   every combination of etcd versions
-  make test-faults     faults in the lab
-  make test-paths      every documented procedure in the lab
-  make real-test       all tests on real Kubernetes: LAYOUT=hybrid, KUBERNETES=newest, ALL=1
-  make test-disasters  real Kubernetes: all masters destroyed, one of three left, no quorum and no backup
   make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -objects, -replay, -line, -stop, -memory
+  make bench-real      also bench-disaster, -transfer, -objects, -replay
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
@@ -53,21 +49,15 @@ $(PUBLISH_READY): $(VENV_READY)
 	$(PIP) --no-compile --editable '.[publish]'
 	touch $@
 
-# --- The three test commands ---
+# --- Without root ---
 
-.PHONY: check test e2e lint types unit shellcheck sim integration programs e2e-machine e2e-prepare
+.PHONY: check test lint types unit shellcheck sim integration programs
 check: $(VENV_READY)
 	@$(MAKE) --no-print-directory --jobs=2 lint types unit
 
 # The integration tests spend much of their time waiting, while the simulator is CPU-bound.
 test: check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
-
-# Two cores can run one cluster at a time, and nothing beside it: a starved host fails the product's health checks.
-# The hosts of an interrupted run restart with Docker, and would slow this run until its timeouts expire.
-e2e: e2e-prepare
-	@$(MAKE) --no-print-directory $(PUBLISH_READY) real-down lab-down
-	@$(MAKE) --no-print-directory --jobs=1 e2e-machine lab-test real-kubeadm real-kublr real-external-etcd
 
 lint: $(VENV_READY)
 	.venv/bin/ruff check .
@@ -80,30 +70,75 @@ types: $(VENV_READY)
 unit: $(VENV_READY)
 	$(PYTEST) -n 2 --dist worksteal tests/unit
 
-shellcheck: $(VENV_READY)
+shellcheck: programs
 	.venv/bin/python -m tools.shellcheck
 
 sim: $(VENV_READY)
 	$(PYTEST) -n 2 --dist worksteal tests/sim
 
-programs:
-	@sh tests/integration/programs.sh
+programs: $(VENV_READY)
+	@.venv/bin/python -m tools.programs
 
-integration: $(VENV_READY) programs
-	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' tests/integration
+integration: programs
+	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not full' tests/integration
+
+# --- With root ---
+
+.PHONY: test-as-user e2e e2e-prepare e2e-images e2e-wheel e2e-loopback e2e-kublr e2e-kubeadm
+WHEEL := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orchestrator-wheel
+SLOWEST := --durations=0 --durations-min=5
+
+test-as-user:
+	@sh .ci/test-as-user
+
+e2e: e2e-prepare
+	@sh .ci/stages e2e-images e2e-wheel e2e-loopback e2e-kublr e2e-kubeadm
 
 e2e-prepare:
 	@sh tests/e2e/prepare.sh
 
+# The hosts of an interrupted run restart with Docker, and would slow this run until its timeouts expire.
+e2e-images: programs real-down lab-down
+	@.venv/bin/python -m tests.e2e.real images
+
+e2e-wheel: programs
+	@sh tests/e2e/wheel.sh "$(WHEEL)"
+
+e2e-loopback: programs
+	$(PYTEST) -n 2 --dist loadfile $(SLOWEST) -m e2e tests/integration
+	$(PYTEST) $(SLOWEST) -m 'not full' tests/e2e/loopback
+
+e2e-kublr e2e-kubeadm: $(VENV_READY)
+	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
+		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
+
+.PHONY: e2e-full full-loopback full-lab full-kubeadm full-kublr full-external-etcd
+e2e-full:
+	@sh tests/e2e/prepare.sh full
+	@sh .ci/stages e2e-images full-loopback full-lab full-kublr full-external-etcd full-kubeadm
+
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.
-e2e-machine: $(PUBLISH_READY)
-	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' --ignore tests/integration/demo tests/integration
-	$(PYTEST) -n 2 tests/integration/demo
-	$(PYTEST) -m 'not soak' tests/e2e/test_*.py
+full-loopback: $(PUBLISH_READY) programs
+	$(PYTEST) -n 2 --dist loadfile $(SLOWEST) -m full --ignore tests/integration/demo tests/integration tests/e2e/loopback
+	$(PYTEST) -n 2 $(SLOWEST) tests/integration/demo
+	$(PYTEST) $(SLOWEST) tests/e2e/test_*.py
+
+full-lab: programs
+	$(PYTEST) $(SLOWEST) tests/e2e/lab
+
+full-kublr: $(VENV_READY)
+	LAYOUT=kublr $(PYTEST) $(SLOWEST) tests/e2e/real/kublr tests/e2e/real/test_init.py
+
+full-external-etcd: $(VENV_READY)
+	LAYOUT=hybrid $(PYTEST) $(SLOWEST) tests/e2e/real/test_round_trip.py
+
+# Set KUBERNETES=newest to run these on the newest Kubernetes and etcd, which Go needs a quarter of an hour to build.
+full-kubeadm: $(VENV_READY)
+	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/test_*.py tests/e2e/real/disasters
 
 # --- Soak runs ---
 
-.PHONY: simulate simulate-all test-shells test-versions
+.PHONY: simulate simulate-all test-shells
 RUNS ?= 1000
 simulate: $(VENV_READY)
 	.venv/bin/python -m tests.sim $(RUNS)
@@ -111,11 +146,8 @@ simulate: $(VENV_READY)
 simulate-all: $(VENV_READY)
 	$(PYTEST) -n 2 tests/sim --all-points
 
-test-shells: $(VENV_READY) programs
-	$(PYTEST) -n 3 --dist worksteal --every-shell -m 'not e2e and not soak' tests/integration/templates
-
-test-versions: $(VENV_READY) programs
-	$(PYTEST) -n 2 --dist loadfile -m soak tests/integration
+test-shells: programs
+	$(PYTEST) -n 3 --dist worksteal --every-shell -m 'not e2e and not full' tests/integration/templates
 
 # --- Maintenance ---
 

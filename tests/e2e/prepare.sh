@@ -1,30 +1,31 @@
 #!/bin/sh
 # Prints what `make e2e` changes on this machine, then installs the missing Debian packages.
+# `prepare.sh full` adds those that only `make e2e-full` needs.
 set -eu
 if [ "$(id -u)" != 0 ]; then
-    echo "error: make e2e needs root: it installs packages, creates users and runs Docker" >&2
+    echo "error: the end-to-end tests need root: they install packages, create users and run Docker" >&2
     echo "next: make test" >&2
     exit 1
 fi
 
+packages="openssh-server sudo busybox-static python3-venv"
+if [ "${1:-}" = full ]; then
+    packages="$packages age tcsh fish groff-base chromium python3-swift"
+fi
 missing=
-for pair in sshd:openssh-server sudo:sudo busybox:busybox-static age:age tcsh:tcsh fish:fish groff:groff-base \
-    chromium:chromium; do
-    if ! PATH=$PATH:/usr/sbin:/sbin command -v "${pair%:*}" >/dev/null; then
-        missing="$missing ${pair#*:}"
+for package in $packages; do
+    if [ "$(dpkg-query --show --showformat '${db:Status-Status}' "$package" 2>/dev/null)" != installed ]; then
+        missing="$missing $package"
     fi
 done
-if [ ! -d /usr/lib/python3/dist-packages/swift ]; then
-    missing="$missing python3-swift"
-fi
 
 cat <<EOF
-make e2e changes this machine:
-  - It installs these Debian packages:${missing:- none}.
-  - It installs and starts Docker if no engine answers, and keeps images named lab-*, real-*, etcd* and kube-apiserver.
-  - It keeps Kubernetes (from conda-forge, or built by Go) and etcd (built by Go) in ~/.cache/orchestrator-real.
-  - It removes the clusters that make lab-up, make real-up or an interrupted run has left.
-  - While it runs, there are containers, Docker networks, test users with sudo rules, and a higher inotify limit.
+The end-to-end tests change this machine:
+  - They install these Debian packages:${missing:- none}.
+  - They install and start Docker if no engine answers, and keep images named lab-*, real-*, etcd and kube-apiserver.
+  - They keep Kubernetes' binaries and the installed wheel in ~/.cache/orchestrator-*.
+  - They remove the clusters that make lab-up, make real-up or an interrupted run has left.
+  - While they run, there are containers, Docker networks, test users with sudo rules, and a higher inotify limit.
 EOF
 
 if [ -n "$missing" ]; then

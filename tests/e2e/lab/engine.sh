@@ -20,13 +20,13 @@ engine_answers() {
 }
 
 install_packages() {
-    [ "$(id -u)" = 0 ] || fail "the lab needs Docker, compose and debootstrap, and only root can install them" \
+    [ "$(id -u)" = 0 ] || fail "the lab needs Docker, compose and mmdebstrap, and only root can install them" \
         "install them, or run make demo, which needs none of them"
     command -v apt-get >/dev/null || fail "this is no Debian: the lab cannot install Docker by itself" \
-        "install Docker, docker-compose and debootstrap, then run this again"
+        "install Docker, docker-compose and mmdebstrap, then run this again"
     apt-get update -qq
     DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends \
-        docker.io docker-compose iptables debootstrap >/dev/null
+        docker.io docker-compose iptables mmdebstrap >/dev/null
 }
 
 # An engine that was killed leaves these files, and the next one refuses to start because of them.
@@ -48,7 +48,7 @@ start_engine() {
     fi
 }
 
-if ! have_compose || ! command -v docker >/dev/null || ! command -v debootstrap >/dev/null; then
+if ! have_compose || ! command -v docker >/dev/null || ! command -v mmdebstrap >/dev/null; then
     install_packages
 fi
 engine_answers && exit 0

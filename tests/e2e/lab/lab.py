@@ -24,13 +24,14 @@ from typing import Any
 from tests.e2e.lab.commands import LabError, each, run, wait
 from tests.e2e.lab.hosts import DATA, HOSTS, INITIAL_CLUSTER, MASTERS, SWITCHES, Host, Keys, archive, standin_conf
 from tests.support.snapshots import ETCDCTL, make_snapshot
+from tools.programs import DEFAULT_ETCD, debian_etcd
 
 REPOSITORY = Path(__file__).parents[3]
 COMPOSE_FILE = REPOSITORY / "docker-compose.test.yml"
 INVENTORY = REPOSITORY / "inventories" / "lab.yml"
 LAB_FILES = REPOSITORY / "tests/e2e/lab"
 SEED = "/var/lib/lab-seed"
-POD_IMAGES = ("etcd:3.5.1", "kube-apiserver:standin")
+POD_IMAGES = (f"etcd:{DEFAULT_ETCD}", "kube-apiserver:standin")
 
 # Stops and removes what a test may have left on a host. Reads the stand-ins' switches from standard input.
 _CLEAR = f"""set -eu
@@ -108,7 +109,7 @@ class Lab:
         if self._is_current() and self.is_healthy():
             return
         self.down()
-        run(["sh", str(LAB_FILES / "image.sh")])
+        run(["sh", str(LAB_FILES / "image.sh"), "pods", str(debian_etcd(DEFAULT_ETCD))])
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         keys = Keys()
         keys.write(self.folder, self.addresses)

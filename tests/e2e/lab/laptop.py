@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import subprocess
@@ -11,8 +12,10 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
-PROGRAM = Path(sys.executable).with_name("orchestrator")
+PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
+"""`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
 
 
@@ -103,6 +106,12 @@ class Laptop:
     variables: dict[str, str] = field(default_factory=dict)
     program: tuple[str, ...] = (str(PROGRAM),)
     _commands: int = 0
+
+    def json(self, *arguments: str | Path) -> Any:
+        """Run a command that must succeed, and return its JSON."""
+        ended = self.run(*arguments, "--json")
+        assert ended.code == 0, ended
+        return json.loads(ended.out)
 
     def run(self, *arguments: str | Path) -> FinishedCommand:
         """Run a command to completion, without a terminal."""

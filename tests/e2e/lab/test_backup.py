@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from orchestrator.core.backups.catalog import BackupMetadata
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each
@@ -71,7 +69,6 @@ def test_backup_from_surviving_master_without_quorum(fresh: Lab, laptop: Laptop,
     assert (facts["host"], facts["has_quorum"]) == (MASTERS[2].name, False)
 
 
-@pytest.mark.paths
 def test_all_masters_backup_detects_diverged_member(
     fresh: Lab, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:

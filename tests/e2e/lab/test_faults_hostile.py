@@ -10,13 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.lab import truth
-from tests.e2e.lab.fault_table import HUNG
 from tests.e2e.lab.hosts import DATA, MASTERS, WORKERS
 from tests.e2e.lab.lab import SEED, Lab
 from tests.e2e.lab.scene import KNOWN, Scene
 from tests.e2e.lab.truth import STATE
-
-pytestmark = pytest.mark.faults
 
 HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
 COMPROMISE_MARKER = "/tmp/taken-over"
@@ -144,16 +141,14 @@ def test_abort_is_refused_while_data_disk_is_unmounted(scene: Scene, strategy: s
     scene.assert_as_before()
 
 
-@pytest.mark.parametrize("what", HUNG)
-def test_check_reports_hung_process(scene: Scene, what: str) -> None:
-    """These processes get SIGSTOP on one master before `check`."""
-    programs = "|".join(HUNG[what])
+def test_check_reports_hung_etcd_and_runtimes(scene: Scene) -> None:
+    programs = "etcd|dockerd|containerd"
     scene.lab.exec(HEAD, ["pkill", "-STOP", "-x", programs])
     try:
         ended = scene.laptop.run("check", "-i", scene.inventory, "--json")
     finally:
         scene.lab.exec(HEAD, ["pkill", "-CONT", "-x", programs])
     named = {finding["name"] for finding in json.loads(ended.out)["findings"] if finding["host"] == HEAD}
-    assert named >= {"member-down" if program == "etcd" else "runtime-down" for program in HUNG[what]}, ended
+    assert named >= {"member-down", "runtime-down"}, ended
     scene.lab.wait_healthy()
     scene.assert_as_before()

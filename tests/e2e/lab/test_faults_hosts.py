@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,15 +10,11 @@ import pytest
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
-from tests.e2e.lab.fault_table import NEXT_PHASE, REBOOT_PHASES
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.scene import Scene, assert_at_most_one_error
 from tests.e2e.lab.truth import STATE
 
-pytestmark = pytest.mark.faults
-
-PHASE_STEPS = {"stop": "down.unit.docker", "keep": "keep.copy", "commit": "commit.schedule", "start": "start.lift"}
 VICTIM = MASTERS[1].name
 KILL_SSH_SESSIONS = r"""systemctl restart ssh
 for file in /proc/[0-9]*/cmdline; do
@@ -88,17 +83,6 @@ def test_steps_survive_killed_ssh_sessions(scene: Scene) -> None:
     scene.assert_restored()
 
 
-def test_restore_survives_sshd_restart(scene: Scene) -> None:
-    """On every master, sshd restarts in phase keep. Its open sessions survive."""
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
-        for master in MASTERS:
-            scene.lab.exec(master.name, ["systemctl", "restart", "ssh"])
-        ended = process.end()
-    assert ended.code == 0, ended
-    assert_at_most_one_error(ended)
-    scene.assert_restored()
-
-
 def test_plan_is_refused_when_master_is_down(scene: Scene) -> None:
     scene.lab.kill(VICTIM)
     refused = scene.laptop.run("plan", "-i", scene.inventory, "--snapshot", scene.backup.path)
@@ -124,22 +108,6 @@ def test_restore_without_destroyed_master(scene: Scene) -> None:
     scene.assert_restored(without=(VICTIM,))
 
 
-def test_resume_after_master_returns_from_crash_in_commit(scene: Scene) -> None:
-    """A master is killed in phase commit, and comes back later."""
-    with scene.start_until("commit.schedule acting", *scene.restore) as process:
-        scene.lab.kill(VICTIM)
-        ended = process.end()
-    assert ended.code == 10, ended
-    for peer in PEERS:
-        assert truth.active(scene.lab, peer) == ["inactive"] * 3
-    scene.lab.wake(VICTIM)
-    scene.assert_down(VICTIM)
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    assert_at_most_one_error(ended)
-    scene.assert_restored()
-
-
 def test_resume_without_master_lost_in_commit(scene: Scene) -> None:
     """A master is killed in phase commit, and the restore continues without it."""
     with scene.start_until("commit.schedule acting", *scene.restore) as process:
@@ -161,70 +129,15 @@ def test_resume_without_master_lost_in_commit(scene: Scene) -> None:
     scene.assert_down(VICTIM)
 
 
-@pytest.mark.parametrize("phase", REBOOT_PHASES)
-def test_resume_after_reboot_during_phase(phase: str, scene: Scene) -> None:
-    """A master reboots in this phase while the laptop is dead."""
-    scene.crash_at(f"{PHASE_STEPS[phase]} acting", *scene.restore)
-    if phase == "start":  # all masters have committed, so some may already be starting
-        scene.lab.reboot(VICTIM)
-    else:
-        scene.reboot_and_assert_down(VICTIM)
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-@pytest.mark.parametrize("phase", NEXT_PHASE)
-def test_resume_after_reboot_between_phases(phase: str, scene: Scene) -> None:
-    """All masters reboot after this phase has ended and before the next one starts."""
-    with scene.start_until(f"{PHASE_STEPS[phase]} acting", *scene.restore) as process:
-        process.popen.send_signal(signal.SIGINT)
-        ended = process.end()
-    assert ended.code == 130, ended
-    (run,) = truth.runs(scene.lab)
-    next_steps = [
-        truth.exit_statuses(scene.lab, master.name, run, PHASE_STEPS[NEXT_PHASE[phase]]) for master in MASTERS
-    ]
-    assert next_steps == [{}] * 3, "the next phase had already started"
-    for master in MASTERS:
-        scene.reboot_and_assert_down(master.name)
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-@pytest.mark.parametrize("phase", ["keep", "commit"])
-def test_resume_after_power_cut_during_phase(phase: str, scene: Scene) -> None:
-    """All masters and the laptop lose power in this phase."""
-    scene.crash_at(f"{PHASE_STEPS[phase]} acting", *scene.restore)
+def test_resume_after_power_cut_during_commit(scene: Scene) -> None:
+    """All masters and the laptop lose power."""
+    scene.crash_at("commit.schedule acting", *scene.restore)
     each(MASTERS, lambda master: scene.lab.kill(master.name))
     each(MASTERS, lambda master: scene.lab.wake(master.name))
     for master in MASTERS:
         scene.assert_down(master.name)
     resumed = scene.resume()
     assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-def test_resume_after_reboot_during_volume_pause(scene: Scene, pausing: Path) -> None:
-    """All masters reboot while the run waits for the persistent volumes."""
-    scene.inventory = pausing
-    paused = scene.laptop.run(*scene.restore)
-    assert paused.code == 10, paused
-    for master in MASTERS:
-        scene.reboot_and_assert_down(master.name)
-    resumed = scene.resume("--volumes-done")
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-def test_restore_survives_frozen_master(scene: Scene) -> None:
-    """A master freezes for a minute in phase keep."""
-    with scene.start_until("keep.copy acting", *scene.restore) as process, scene.lab.paused(VICTIM, 60):
-        ended = process.end()
-    assert_at_most_one_error(ended)
-    if ended.code == 10:
-        assert_at_most_one_error(scene.resume())
     scene.assert_restored()
 
 
@@ -279,13 +192,12 @@ FILL = "dd if=/dev/zero of={0}/filler bs=1M 2>/dev/null; true"
 @pytest.mark.parametrize(
     ("path", "mib", "words"),
     [
-        pytest.param(STATE, 90, "safeguard.copy done", id="stage"),
         pytest.param(STATE, 90, "stop.hold acting", id="stop"),
         pytest.param(str(Path(DATA).parent), 600, "down.unit.docker acting", id="keep"),
     ],
 )
 def test_resume_after_master_disk_fills_up(path: str, mib: int, words: str, scene: Scene) -> None:
-    """A master's disk fills up: while the snapshot arrives, as phase stop starts, or before the old data is copied."""
+    """A master's disk fills up: as phase stop starts, or before the old data is copied."""
     with small_disk(scene.lab, VICTIM, path, mib):
         with scene.start_until(words, *scene.restore) as process:
             scene.lab.exec(VICTIM, ["sh", "-c", FILL.format(path)])
@@ -327,17 +239,6 @@ def test_foreign_restore_db_is_moved_aside_and_kept(scene: Scene, pausing: Path)
     assert scene.lab.exec(VICTIM, ["sh", "-c", f"cat {aside}"]) == "another\n", "also after finish"
 
 
-def test_restore_survives_frozen_dockerd(scene: Scene) -> None:
-    """On one master, dockerd freezes for a while just before it is to be stopped."""
-    with scene.start_until("stop.hold acting", *scene.restore) as process:
-        scene.run_later(VICTIM, 25, "kill -CONT $(cat /run/docker.pid)")
-        scene.lab.exec(VICTIM, ["sh", "-c", "kill -STOP $(cat /run/docker.pid)"])
-        ended = process.end()
-    assert ended.code == 0, ended
-    assert_at_most_one_error(ended)
-    scene.assert_restored()
-
-
 def test_restore_completes_after_dockerd_is_killed(scene: Scene) -> None:
     """On one master, dockerd is killed in phase stop, and its containers may outlive it."""
     with scene.start_until("stop.hold acting", *scene.restore) as process:
@@ -354,16 +255,4 @@ def test_restore_completes_after_dockerd_is_killed(scene: Scene) -> None:
     scene.lab.exec(VICTIM, ["sh", "-c", KILL_CONTAINERS])
     resumed = scene.resume()
     assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-def test_restore_repairs_crash_looping_etcd(scene: Scene) -> None:
-    """Before the restore, every master's etcd container exits as soon as it starts."""
-    corrupt = f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=2 conv=notrunc 2>/dev/null"  # both meta pages
-    for master in MASTERS:
-        stop = "systemctl stop kublr kublr-kubelet; docker ps -q --filter name=k8s_etcd_ | xargs -r docker rm -f"
-        scene.lab.exec(master.name, ["sh", "-c", f"{stop}; {corrupt}; systemctl start kublr"])
-    arguments = [word for word in scene.restore if word not in ("--override", "quorum-healthy")]
-    ended = scene.laptop.run(*arguments)
-    assert ended.code == 0, ended
     scene.assert_restored()

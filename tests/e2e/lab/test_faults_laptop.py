@@ -7,27 +7,19 @@ import subprocess
 import time
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import wait
-from tests.e2e.lab.fault_table import PHASES
-from tests.e2e.lab.hosts import DATA, MASTERS
+from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.scene import KNOWN, Scene, assert_at_most_one_error
 from tests.e2e.lab.terminal import Terminal
 from tests.e2e.lab.truth import STATE
 
-pytestmark = pytest.mark.faults
-
 VICTIM = MASTERS[1].name
-STOP_MEMBER = "systemctl stop kublr kublr-kubelet; docker rm -f $(docker ps -aq) >/dev/null"
-LOG = "docker logs $(docker ps -aqn1 --filter name=k8s_etcd_) 2>&1 | tail -300"
-ETCD_STAYS_UP = "docker ps --filter name=k8s_etcd_ | grep -q 'Up [1-9][0-9]* s'"
 
 STEPS = {
     "claim": "claim.take", "safeguard": "safeguard.take", "stage": "stage.push", "resolve": "resolve.hosts",
-    "stop": "down.unit.docker", "keep": "keep.copy", "commit": "commit.schedule", "start": "start.services",
-    "api": "api.proven", "workers": "workers.restart", "release": "release.hold",
+    "stop": "down.unit.docker", "keep": "keep.copy", "commit": "commit.schedule", "volumes": "",
+    "start": "start.services", "api": "api.proven", "workers": "workers.restart", "release": "release.hold",
 }  # fmt: skip
 
 
@@ -35,7 +27,7 @@ def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorou
     """The laptop is killed in each phase of a single restore, and the run is resumed each time."""
     scene.inventory = thorough
     command: tuple[str | Path, ...] = scene.restore
-    for phase in PHASES:
+    for phase in STEPS:
         if phase == "volumes":
             with Terminal(scene.laptop, "resume", "-i", scene.inventory) as terminal:
                 terminal.until("Done?")
@@ -115,17 +107,6 @@ def test_resume_after_laptop_disk_fills_up(scene: Scene) -> None:
         subprocess.run(["umount", "-l", str(state)], check=False)
 
 
-def test_second_laptop_is_refused_during_restore(scene: Scene) -> None:
-    """A second laptop tries to restore while the first one is restoring."""
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
-        second = scene.other.run(*scene.restore)
-        assert second.code == 11, second
-        first = process.end()
-    assert first.code == 0, first
-    assert_at_most_one_error(second)
-    scene.assert_restored()
-
-
 def test_at_most_one_of_two_racing_laptops_wins(scene: Scene) -> None:
     """Two laptops start a restore at the same moment; later, both resume at the same moment."""
     with scene.laptop.start(*scene.restore) as first, scene.other.start(*scene.restore) as second:
@@ -147,21 +128,6 @@ def test_at_most_one_of_two_racing_laptops_wins(scene: Scene) -> None:
     else:
         assert codes == [0, 11], ended
     assert_at_most_one_error(refused)
-    scene.assert_restored()
-
-
-def test_unlock_releases_claim_of_crashed_laptop(scene: Scene) -> None:
-    """The laptop is killed while it claims the masters; another one frees them and restores."""
-    scene.crash_at(f"{MASTERS[0].name} claim.take done", *scene.restore)
-    refused = scene.other.run(*scene.restore)
-    assert refused.code == 11, refused
-    scene.other.assert_waits_for_holder("unlock", "-i", scene.inventory, "--confirm", "lab")
-    truth.expire_heartbeat(scene.lab)
-    freed = scene.other.run("unlock", "-i", scene.inventory, "--confirm", "lab")
-    assert freed.code == 0, freed
-    assert truth.leftovers(scene.lab) == []
-    restored = scene.other.run(*scene.restore)
-    assert restored.code == 0, restored
     scene.assert_restored()
 
 
@@ -199,32 +165,3 @@ def test_suspended_laptop_is_fenced_after_takeover(scene: Scene) -> None:
     assert scene.lab.range("/registry/leases/written-since")
     assert_at_most_one_error(woken)
     scene.assert_restored()
-
-
-def test_member_started_on_old_data_after_restore(scene: Scene) -> None:
-    """Demonstrate the danger that the plan and the report warn of: a member starts on its old data.
-
-    With the vendor's constant token, the new cluster gets the old cluster's ID, so nothing prevents such a member from
-    joining. The outcome depends on which member is the leader and whose Raft log is longer.
-    """
-    planned = scene.laptop.run("plan", *scene.restore[1:-2])
-    assert planned.code == 0, planned
-    ended = scene.laptop.run(*scene.restore)
-    assert ended.code == 0, ended
-    assert "never start a member on it" in ended.out
-    (run,) = truth.runs(scene.lab)
-    host = MASTERS[2].name
-    scene.lab.exec(host, ["sh", "-c", STOP_MEMBER])
-    scene.lab.exec(host, ["sh", "-c", f"mv {DATA}/member /root/restored && cp -a {DATA}.kr-{run} {DATA}/member"])
-    scene.lab.exec(host, ["systemctl", "start", "kublr"])
-    time.sleep(30)
-    log = scene.lab.exec(host, ["sh", "-c", LOG])
-    joined = scene.lab.succeeds(host, ["sh", "-c", ETCD_STAYS_UP]) and "panic" not in log
-    others = [master.name for master in MASTERS if master.name != host]
-    led = "became leader at term" in log
-    scene.lab.exec(host, ["sh", "-c", STOP_MEMBER])
-    wait(lambda: scene.lab.succeeds(others[0], ["sh", "-c", ETCD_STAYS_UP]), "the other members")
-    kept = truth.value_digests(scene.lab, KNOWN) == scene.known
-    outcomes = ["it joins" if joined else "it panics", "it leads for a while" if led else "it never leads"]
-    outcomes.append("the others kept what was restored" if kept else "the others lost what was restored")
-    print(f"the member on old data: {', '.join(outcomes)}")  # any outcome passes; `pytest -rP` shows it

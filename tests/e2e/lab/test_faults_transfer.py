@@ -9,14 +9,10 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-import pytest
-
 from tests.e2e.lab.commands import wait
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.scene import Scene
 from tests.e2e.lab.truth import STATE
-
-pytestmark = pytest.mark.faults
 
 HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
 KEYS = "/root/.ssh/authorized_keys"

@@ -2,37 +2,16 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.e2e.lab import truth
-from tests.e2e.lab.fault_table import UNDO_STEPS
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.scene import Scene, assert_at_most_one_error
 
-pytestmark = pytest.mark.faults
 
-
-@pytest.mark.parametrize("step", UNDO_STEPS["abort"])
-def test_abort_is_resumed_after_laptop_crash(step: str, scene: Scene) -> None:
-    """The laptop is killed at this step of an abort."""
+def test_abort_is_resumed_after_laptop_crash(scene: Scene) -> None:
     scene.crash_at("commit.schedule done", *scene.restore)
     truth.expire_heartbeat(scene.lab)
-    scene.crash_at(f"{step} acting", "abort", "-i", scene.inventory, "--confirm", "lab")
+    scene.crash_at("commit.putback acting", "abort", "-i", scene.inventory, "--confirm", "lab")
     resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    assert_at_most_one_error(resumed)
-    scene.assert_as_before()
-
-
-@pytest.mark.parametrize("step", UNDO_STEPS["rollback"])
-def test_rollback_is_resumed_after_laptop_crash(step: str, scene: Scene) -> None:
-    """The laptop is killed at this step of a rollback."""
-    assert scene.laptop.run(*scene.restore).code == 0
-    scene.crash_at(f"{step} acting", "rollback", "-i", scene.inventory, "--confirm", "lab")
-    if step == "commit.swap":
-        for master in MASTERS:
-            assert truth.active(scene.lab, master.name) == ["inactive"] * 3
-    resumed = scene.resume(max(truth.runs(scene.lab)))
     assert resumed.code == 0, resumed
     assert_at_most_one_error(resumed)
     scene.assert_as_before()

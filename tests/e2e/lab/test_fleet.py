@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.lab.laptop import Laptop
 from tests.support.dask_workers import dask_workers
 
-pytestmark = [pytest.mark.paths, pytest.mark.usefixtures("fresh")]
+pytestmark = pytest.mark.usefixtures("fresh")
 
 
 @pytest.mark.parametrize("by", ["this machine", "Dask"])

@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
@@ -15,8 +13,6 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.scene import KNOWN, Scene, proof_of
 from tests.e2e.lab.truth import Backup
 from tests.support.snapshots import ETCDUTL, PREFIX
-
-pytestmark = pytest.mark.paths
 
 MANUAL = ("--strategy", "manual")
 

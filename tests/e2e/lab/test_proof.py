@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
@@ -43,7 +41,6 @@ def test_ignored_restore_fails_the_proof(fresh: Lab, laptop: Laptop, backup: Bac
     assert "it ignored the restore" in resumed.error
 
 
-@pytest.mark.paths
 def test_leftover_restore_db_is_renamed(
     fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]
 ) -> None:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 import time
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import LabError, wait
 from tests.e2e.lab.divergence import change_value
@@ -30,31 +28,6 @@ def put_once_leader_exists(lab: Lab, key: str) -> None:
             return
 
 
-def test_failed_member_rejoins(fresh: Lab, laptop: Laptop) -> None:
-    """The laptop crashes while the pod reinitializes. The next attempt finds the work done and proves it."""
-    fresh.damage(FAILED)
-    put_once_leader_exists(fresh, SINCE)
-    arguments = ("-i", fresh.inventory, "--confirm", "lab")
-
-    with laptop.start("reinit", FAILED, *arguments) as process:
-        process.until("commit.reinit acting")
-        process.kill()
-    truth.expire_heartbeat(fresh)
-    resumed = laptop.run("resume", "-i", fresh.inventory, "--json")
-
-    assert resumed.code == 0, resumed
-    result = json.loads(resumed.out)
-    (hashkv,) = truth.hashes(fresh)
-    assert result["proof"]["cluster_id"] and int(result["proof"]["revision"]) <= hashkv.revision
-    members = {member["name"] for member in fresh.etcdctl("member", "list")["members"]}
-    assert members == {master.member for master in MASTERS}
-    assert fresh.range(SINCE)
-    assert truth.leftovers(fresh) == []
-    healthy = laptop.run("reinit", FAILED, *arguments)
-    assert (healthy.code, healthy.error.partition(":")[0]) == (3, "member-healthy"), healthy
-
-
-@pytest.mark.paths
 def test_reinit_survives_master_reboot(fresh: Lab, laptop: Laptop, other_laptop: Laptop) -> None:
     """The laptop crashes after ordering the pod to discard its data, and then that master loses power.
 

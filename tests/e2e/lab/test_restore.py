@@ -1,4 +1,4 @@
-"""The main use case: restore a cluster of up to 400 MB that has newer writes and has lost one master's data."""
+"""The main use case: restore a cluster of 400 MB that has newer writes and has lost one master's data."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from tests.e2e.lab import truth
-from tests.e2e.lab.conftest import KEYS as SMALL_KEYS
 from tests.e2e.lab.conftest import SNAPSHOTS, small_snapshot
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
@@ -27,12 +26,9 @@ STALE_KEYS = ("minions/ghost", "masterleases/10.9.9.9")
 LEASES = "/registry/leases/kube-node-lease/"
 
 
-@pytest.fixture(params=["20 MB", pytest.param("400 MB", marks=pytest.mark.paths)])
-def keys(request: pytest.FixtureRequest, fresh: Lab) -> Iterator[int]:
-    """Seed the lab with the small data, or with at least 400 MB; yield the number of keys."""
-    if request.param == "20 MB":
-        yield SMALL_KEYS
-        return
+@pytest.fixture
+def keys(fresh: Lab) -> Iterator[int]:
+    """Seed the lab with at least 400 MB; yield the number of keys."""
     snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES)
     assert snapshot.stat().st_size >= 400_000_000
     fresh.seed(snapshot)

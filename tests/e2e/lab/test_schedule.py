@@ -10,8 +10,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from orchestrator.core.backups.catalog import ScheduledBackupMetadata, read_backup_metadata
 from orchestrator.core.backups.schedules import on_calendar, parse_period
 from tests.e2e.lab import truth
@@ -20,8 +18,6 @@ from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.truth import Backup
-
-pytestmark = pytest.mark.paths
 
 LATER = "/registry/configmaps/default/later"
 UNITS = (

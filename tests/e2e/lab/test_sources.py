@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
@@ -15,8 +13,6 @@ from tests.e2e.lab.scene import Scene, proof_of
 from tests.e2e.lab.truth import STATE
 from tests.integration.ssh.swift import Swift
 from tests.support.watching import record_command_lines
-
-pytestmark = pytest.mark.paths
 
 REMOTE_PATH = "/var/backups/etcd of master 2.db"
 LATER = "/registry/configmaps/default/later"

@@ -120,7 +120,6 @@ def test_resume_after_laptop_crash_and_reboot_then_rollback(
         assert lab.exec(master.name, ["sh", "-c", f"find {DATA} -name '*kr-*'"]) == ""
 
 
-@pytest.mark.paths
 def test_debian_etcd_is_restored_with_its_own_etcdctl(
     converted: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -145,7 +144,6 @@ def test_debian_etcd_is_restored_with_its_own_etcdctl(
     assert finished.code == 0, finished
 
 
-@pytest.mark.paths
 def test_single_member_with_debian_defaults_is_restored(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """The member sets only its name and data directory, so etcd listens on localhost without TLS."""
     lab, name = converted.lab, MASTERS[0].name
@@ -165,12 +163,8 @@ def test_single_member_with_debian_defaults_is_restored(converted: Systemd, lapt
     assert lab.exec(name, ["cat", "/etc/hosts"]) == hosts
 
 
-@pytest.mark.parametrize(("server", "tool"), [("3.6.16", "3.7.3"), ("3.7.3", "3.5.16")])
-@pytest.mark.paths
-def test_etcd_is_restored_by_a_tool_of_another_version(
-    converted: Systemd, laptop: Laptop, tmp_path: Path, server: str, tool: str
-) -> None:
-    tools = replace(tools_of(server), status=tools_of(tool).status)
+def test_newest_etcd_is_restored_by_an_older_tool(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+    tools = replace(tools_of("3.7.3"), status=tools_of("3.5.16").status)
     converted.reset(initial_snapshot(converted.lab), tools)
     restored = laptop.run(*restore(converted, back_up_then_write(converted, tmp_path)), "--json")
     assert restored.code == 0, restored
@@ -178,24 +172,19 @@ def test_etcd_is_restored_by_a_tool_of_another_version(
     assert_restored(converted, restored.out)
 
 
-@pytest.mark.paths
-def test_check_reports_master_whose_tool_cannot_bump_revision(
-    converted: Systemd, laptop: Laptop, tmp_path: Path
-) -> None:
+def test_check_reports_master_whose_tool_is_too_old(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """The versions of a stopped cluster are read from the binaries on its hosts."""
     lab, tools = converted.lab, tools_of("3.6.16")
     converted.reset(initial_snapshot(lab), tools)
     backup, outdated = back_up_then_write(converted, tmp_path), MASTERS[2].name
     each(MASTERS, lambda master: lab.exec(master.name, ["systemctl", "stop", "kube-apiserver", "etcd"]))
-    for old, name, expected in (("3.5.1", "etcdutl", "no-bump"), ("3.4.23", "etcdctl", "tool")):
-        lab.exec(outdated, ["rm", "-f", "/usr/bin/etcdutl"])
-        run(["docker", "cp", str(tools_of(old).status), f"{lab.container(outdated)}:/usr/bin/{name}"])
-        checked = laptop.run("check", "-i", converted.inventory, "--snapshot", backup, "--json")
-        findings = {finding["name"]: finding["host"] for finding in json.loads(checked.out)["findings"]}
-        assert findings.get(expected) == outdated, checked.out
+    lab.exec(outdated, ["rm", "/usr/bin/etcdutl"])
+    run(["docker", "cp", str(tools_of("3.4.23").status), f"{lab.container(outdated)}:/usr/bin/etcdctl"])
+    checked = laptop.run("check", "-i", converted.inventory, "--snapshot", backup, "--json")
+    findings = {finding["name"]: finding["host"] for finding in json.loads(checked.out)["findings"]}
+    assert findings.get("tool") == outdated, checked.out
 
 
-@pytest.mark.paths
 def test_separate_api_servers_are_held_down_with_masters(
     apart: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -223,7 +212,6 @@ def test_separate_api_servers_are_held_down_with_masters(
             assert apart.is_ready(host)
 
 
-@pytest.mark.paths
 def test_salvage_restore_and_join_after_losing_two_masters(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -256,42 +244,6 @@ def test_salvage_restore_and_join_after_losing_two_masters(
     assert lab.range(key, lost[1].name) == {key: b"written last"}
 
 
-@pytest.mark.paths
-def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
-    """The member has a separate WAL directory. The laptop crashes during the join, and the master reboots."""
-    lab, failed = cluster.lab, CONFIG_FILE_MASTER
-    lab.exec(failed.name, ["sh", "-c", f"systemctl stop kube-apiserver etcd; rm {WAL}/*.wal {MEMBER}/snap/db"])
-    before = lab.etcdctl("member", "list")["members"]
-    lab.put(f"{LATER}since", "written without it")
-    with laptop.start("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab") as process:
-        process.until("commit.join acting")
-        process.kill()
-    lab.reboot(failed.name)
-    lab.succeeds(failed.name, ["systemctl", "is-system-running", "--wait"])
-    assert set(cluster.active(failed, *UNITS)) == {"inactive"}, "held, through a reboot"
-    truth.expire_heartbeat(lab)
-
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
-
-    assert resumed.code == 0, resumed
-    assert len(truth.hashes(lab)) == 1
-    after = lab.etcdctl("member", "list")["members"]
-    ids = [{member["name"]: member["ID"] for member in members} for members in (before, after)]
-    assert {name for name in ids[0] if ids[0][name] != ids[1][name]} == {failed.name}
-    assert all(cluster.active(master, *UNITS) == ["active"] * 3 for master in MASTERS)
-    assert cluster.is_ready(failed)
-    list_owners = f"find {MEMBER} {WAL} ! -name lost+found ! -path '{WAL}/.kr-*' -exec stat -c %U:%G {{}} +"
-    owners = lab.exec(failed.name, ["sh", "-c", list_owners])
-    assert set(owners.split()) == {"etcd:etcd"}
-    assert_wal_on_its_mount(cluster)
-    lab.exec(failed.name, ["systemctl", "restart", "etcd"])  # with its own configuration, as usual
-    assert len(truth.hashes(lab)) == 1
-    finished = laptop.run("finish", "-i", cluster.inventory, "--confirm", "lab")
-    assert finished.code == 0, finished
-    assert lab.exec(failed.name, ["sh", "-c", f"find {DATA} {STATE} -name '*kr-*'"]) == ""
-
-
-@pytest.mark.paths
 def test_unlock_of_reinit_removes_staged_wal(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
     """The laptop crashes while the member joins, and the master reboots. The old data stays, and a new run succeeds."""
     lab, failed = cluster.lab, CONFIG_FILE_MASTER

@@ -16,8 +16,6 @@ from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.lab.truth import STATE, Backup
 from tests.support.snapshots import PREFIX
 
-pytestmark = pytest.mark.faults
-
 LATER = f"{PREFIX}configmaps/namespace-later/"
 SINCE = f"{PREFIX}configmaps/namespace-since/"
 FIND_FILES_LEFT = f"find /mnt/master-pd {STATE} -mindepth 1 ! -path '{DATA}/member*' ! -path '*/steps*'"

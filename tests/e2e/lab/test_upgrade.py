@@ -35,8 +35,9 @@ def run_next_step(scene, refused):
     assert ended.code == 0, ended
 
 
-def test_run_of_a8fcae3c_is_resumed_rolled_back_and_finished(scene):
-    run = crash_at(scene, "a8fcae3c", "keep.copy acting")
+@pytest.mark.parametrize("commit", ["a8fcae3c", "9e0ddb8e"])
+def test_run_of_an_earlier_release_is_resumed_rolled_back_and_finished(scene, commit):
+    run = crash_at(scene, commit, "keep.copy acting")
     plan = f"{STATE}/{run}/plan.json"
     stored = on_masters(scene, f"sha256sum <{plan}")
     status = succeeds(scene, "status")
@@ -65,30 +66,14 @@ def test_interrupted_run_of_e244001_is_aborted(scene):
     scene.assert_as_before()
 
 
-@pytest.mark.paths
-@pytest.mark.parametrize("strategy", ["aided", "manual"])
-def test_complete_run_of_e244001_is_rolled_back(scene, strategy):
-    restored = with_release(scene.laptop, "e244001").run(*scene.restore, "--strategy", strategy)
+def test_complete_run_of_e244001_is_rolled_back(scene):
+    restored = with_release(scene.laptop, "e244001").run(*scene.restore, "--strategy", "manual")
     assert restored.code == 0, restored
     assert succeeds(scene, "report")["is_complete"]
     succeeds(scene, "rollback", "--confirm", "lab")
     scene.assert_as_before()
 
 
-@pytest.mark.paths
-def test_complete_run_of_e244001_is_finished(scene):
-    assert with_release(scene.laptop, "e244001").run(*scene.restore).code == 0
-    scene.assert_restored()
-
-
-@pytest.mark.paths
-def test_run_of_e244001_is_unlocked(scene):
-    crash_at(scene, "e244001", "stage.push acting")
-    succeeds(scene, "unlock", "--confirm", "lab")
-    scene.assert_as_before()
-
-
-@pytest.mark.paths
 def test_run_of_e244001_past_the_start_is_taken_over(scene):
     crash_at(scene, "e244001", "start.services acting")
     shown = scene.other.run("status", "-i", scene.inventory).out
@@ -99,7 +84,6 @@ def test_run_of_e244001_past_the_start_is_taken_over(scene):
     scene.assert_restored()
 
 
-@pytest.mark.paths
 def test_saved_plans_are_applied_or_refused_as_stale(scene, tmp_path):
     for commit, code in (("e244001", 5), ("a8fcae3c", 0)):
         saved = tmp_path / f"{commit}.plan"

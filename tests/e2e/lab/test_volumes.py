@@ -22,8 +22,6 @@ from tests.e2e.lab.truth import STATE, Backup
 from tests.support.kubernetes_objects import volume_bytes
 from tests.support.snapshots import PREFIX
 
-pytestmark = pytest.mark.paths
-
 HOOK, UNDO, HOOK_OUTPUT = "/opt/put-volumes-back", "/opt/take-volumes-back", "/root/volumes-hook"
 HOOK_SCRIPT = f"""#!/bin/sh
 mkdir {HOOK_OUTPUT} || exit 1

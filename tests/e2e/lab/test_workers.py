@@ -6,8 +6,6 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
@@ -17,7 +15,6 @@ from tests.e2e.lab.truth import Backup
 POLICIES = {"volumes": "pause", "workers": {"batch": 2, "restart": "services", "ready_timeout_s": 30}}
 
 
-@pytest.mark.paths
 def test_run_stays_open_until_failed_worker_is_restarted(
     fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]
 ) -> None:

@@ -1,4 +1,4 @@
-"""`python -m tests.e2e.real up|down`: manage a real cluster for trying things out."""
+"""`python -m tests.e2e.real up|down|images`: manage a real cluster for trying things out, or only build its images."""
 
 import sys
 
@@ -34,7 +34,8 @@ def up(real: RealCluster) -> None:
 
 
 def main() -> int:
-    action = {"up": up, "down": RealCluster.down}.get(sys.argv[1] if len(sys.argv) == 2 else "")
+    actions = {"up": up, "down": RealCluster.down, "images": RealCluster.build_images}
+    action = actions.get(sys.argv[1] if len(sys.argv) == 2 else "")
     if action is None:
         print(__doc__, file=sys.stderr)
         return 64

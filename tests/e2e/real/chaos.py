@@ -1,7 +1,7 @@
 """`make real-chaos RUNS=30 SEED=1`: restore real clusters while hosts and the laptop fail at random moments.
 
 The runs rotate through the layouts. After a failure, a simulated operator resumes, aborts or rolls back, and then
-follows `next:`. The assertions are those of `make real-test`. The command prints one line per run and a summary, and
+follows `next:`. The assertions are those of `make e2e-full`. The command prints one line per run and a summary, and
 exits with 1 if any run failed. The same seed and run number reproduce the same faults.
 """
 

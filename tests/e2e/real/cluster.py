@@ -15,10 +15,10 @@ from typing import Any
 
 import yaml
 
-from tests.e2e.lab.commands import LabError, run, wait
+from tests.e2e.lab.commands import LabError, each, run, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real import hybrid, kubeadm, kublr
-from tests.e2e.real.build import Versions, build, programs
+from tests.e2e.real.build import Versions, programs
 from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress
 from tests.e2e.real.images import build_host_image, pod_images
 from tests.e2e.real.layout import Layout
@@ -68,9 +68,7 @@ class RealCluster:
         run(["sh", str(HERE.parent / "lab" / "engine.sh")])
         if self.is_up():
             return
-        built = build(self.versions)
-        build_host_image()
-        images = pod_images(self.versions, built)
+        built, images = programs(self.versions), self.build_images()
         self.down()
         log_progress(f"starting {len(self.hosts.all)} hosts")
         self.machines.up(lambda host: self._host_binaries(host, built))
@@ -80,6 +78,11 @@ class RealCluster:
         log_progress("waiting for every API server and every node")
         self.wait_healthy()
         (self.folder / "recipe").write_text(self._sources_hash())
+
+    def build_images(self) -> Path:
+        """Build the host image, and return the archive of the pods' images."""
+        each((build_host_image, lambda: programs(self.versions)), lambda make: make())
+        return pod_images(self.versions, programs(self.versions))
 
     def down(self) -> None:
         """Remove everything except the logs of past runs and the caches."""

@@ -51,6 +51,7 @@ def image_names(versions: Versions, kubeadm: Path) -> tuple[str, ...]:
     """Return the images that this kubeadm would pull, except CoreDNS and kube-proxy, which the lab does not run."""
     listed = run([str(kubeadm), "config", "images", "list", "--kubernetes-version", f"v{versions.kubernetes}"])
     names = [line for line in listed.split() if "/" in line and "coredns" not in line and "kube-proxy" not in line]
+    names = [f"{name.rpartition(':')[0]}:{versions.etcd}-0" if "/etcd:" in name else name for name in names]
     return tuple(dict.fromkeys([*names, SANDBOX]))
 
 

@@ -27,7 +27,8 @@ _TIMEOUTS = dict.fromkeys(
 
 def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
     """Install the cluster on booted hosts, and join all nodes."""
-    join_nodes(machines, versions, images, {"local": {"extraArgs": _ETCD_ARGUMENTS}})
+    etcd = {"imageTag": f"{versions.etcd}-0", "extraArgs": _ETCD_ARGUMENTS}  # kubeadm chooses etcd's flags by the tag
+    join_nodes(machines, versions, images, {"local": etcd})
 
 
 def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[str, Any]) -> None:

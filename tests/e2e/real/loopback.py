@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.ports import free_ports
+from tests.support.snapshots import ETCD, ETCDCTL
 from tools.demo.certificates import CertificateAuthority
-from tools.demo.hosts import ETCD_BINARIES
 
 MANIFESTS = Path(__file__).parent / "manifests"
 NAME = "shop-1"
@@ -83,7 +83,7 @@ class ControlPlane:
     def _start_etcd(self) -> None:
         client, peer = (f"http://127.0.0.1:{port}" for port in (self.etcd_port, self._peer_port))
         self._start(
-            ETCD_BINARIES / "etcd",
+            ETCD,
             *(f"--data-dir={self.folder}/etcd", f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
             *(
                 f"--listen-peer-urls={peer}",
@@ -167,7 +167,7 @@ class ControlPlane:
     def snapshot(self, path: Path) -> Path:
         """Save a snapshot of etcd."""
         endpoint = f"--endpoints=http://127.0.0.1:{self.etcd_port}"
-        argv = [str(ETCD_BINARIES / "etcdctl"), endpoint, "snapshot", "save", str(path)]
+        argv = [str(ETCDCTL), endpoint, "snapshot", "save", str(path)]
         subprocess.run(argv, check=True, capture_output=True)
         return path
 

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import json
-import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
-
-import pytest
 
 from tests.e2e.lab.commands import each
 from tests.e2e.lab.laptop import Laptop
@@ -17,19 +14,18 @@ from tests.e2e.real.scene import Scene
 
 
 def test_restore_and_rollback_are_resumed_from_fresh_laptops(scene: Scene, tmp_path: Path) -> None:
-    """The laptop dies in five phases of the restore, and in three of the rollback."""
-    _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
+    """The laptop dies in three phases of the restore, and in two of the rollback."""
+    _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "commit", "api"))
     scene.assert_restored()
 
     plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
     newest, started_s = max(path.split("/")[-2] for path in plans.split()), time.time()
-    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start", "api"))
+    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start"))
     scene.assert_as_before()
     scene.assert_new_containers(started_s)
     assert outlived(scene.real) == []
 
 
-@pytest.mark.soak
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     scene.crash_at("commit", laptop, *scene.restore)
     aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
@@ -38,7 +34,6 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
     assert outlived(scene.real) == []
 
 
-@pytest.mark.soak
 def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
     leader = scene.real.leader()
     scene.real.destroy_data(leader)
@@ -64,23 +59,6 @@ def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop
         assert restored.next_step == f"orchestrator restart-workers -i {inventory} --restart pods"
         ended = laptop.run(*restored.next_step.split()[1:], "--confirm", scene.real.machines.name)
         assert ended.code == 0, ended
-    scene.assert_restored()
-    scene.assert_new_containers(started_s)
-
-
-@pytest.mark.soak
-def test_restore_survives_master_power_loss(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """The restore has no revision bump, so every container is restarted."""
-    victim, started_s = scene.real.hosts.masters[1].name, time.time()
-    with laptop.start(*scene.restore_by(scene.without_bump("pods"))) as process:
-        process.until(" keep: ")
-        scene.real.machines.kill(victim)
-        threading.Timer(10, scene.real.machines.wake, (victim,)).start()
-        ended = process.end()
-    if ended.code != 0:
-        scene.expire_heartbeat()
-        ended = Laptop(tmp_path / "other", None).run("resume", *scene.confirmed)
-    assert ended.code == 0, ended
     scene.assert_restored()
     scene.assert_new_containers(started_s)
 

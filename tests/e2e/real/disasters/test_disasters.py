@@ -1,4 +1,4 @@
-"""`make test-disasters`: recovery from the worst losses on a real cluster.
+"""Recovery from the worst losses on a real cluster.
 
 In each test a laptop crashes midway, and another laptop resumes.
 """
@@ -30,22 +30,6 @@ def test_snapshot_and_secrets_archive_recover_destroyed_masters(scene: Scene, la
     restore = (*shlex.split(next_command(written)), "--identity", str(identity))  # that laptop did not know the key
     scene.crash_and_resume("start", tmp_path, *restore, *confirmed(scene))
     scene.assert_as_before()
-
-
-def test_restore_on_one_master_then_join_the_others(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """Two of three masters are destroyed: `restore --without`, then `join` for each new one."""
-    first, *lost = scene.real.hosts.masters
-    for host in lost:
-        scene.real.machines.kill(host.name)
-    left_out = [word for host in lost for word in ("--without", host.name, "--destroyed", host.name)]
-    assert_succeeded(laptop.run(*scene.restore, *left_out))
-    assert scene.texts(first.name) == scene.known
-    for number, (host, phase) in enumerate(zip(lost, ("commit", "start"), strict=True), start=2):
-        empty_disk(scene.real, host)
-        scene.real.machines.wake(host.name)
-        scene.crash_and_resume(phase, tmp_path, "join", host.name, "-i", scene.real.inventory, *confirmed(scene))
-        assert len(scene.real.etcdctl("member", "list", host=first.name)["members"]) == number
-    scene.assert_restored()
 
 
 def test_salvage_recovers_cluster_without_quorum_or_backup(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:

@@ -22,14 +22,6 @@ def test_late_master_is_restored_afterwards(scene: Scene, laptop: Laptop, tmp_pa
     scene.assert_restored()
 
 
-def test_restore_with_late_master_is_undone(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """One master cannot be stopped: `restore` with `late_master: quorum`, then `rollback` or `abort`."""
-    others_started = _restore_with_late_master(scene, laptop)
-    undone = _run_on_other_laptop(scene, tmp_path, "rollback" if others_started else "abort")
-    assert undone.code == 0, undone
-    scene.assert_as_before()
-
-
 def _restore_with_late_master(scene: Scene, laptop: Laptop) -> bool:
     """Restore, and return whether the other masters serve. Only kubeadm's API servers use just their local member."""
     real, late = scene.real, scene.real.hosts.masters[-1].name

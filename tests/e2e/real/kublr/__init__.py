@@ -191,7 +191,7 @@ def _etcd_manifest(machines: Machines, master: Host, image: str) -> str:
             f"  - ip: {machines.addresses[host.name]}\n    hostnames:\n    - {name}" for host, name in members.items()
         ),
     }
-    text = (LAB_FILES / "node" / "etcd.manifest").read_text().replace("image: etcd:3.5.1", f"image: {image}")
+    text = (LAB_FILES / "node" / "etcd.manifest").read_text().replace("image: etcd:3.5.16", f"image: {image}")
     for name, value in values.items():
         text = text.replace(f"@{name}@", value)
     return text

@@ -13,9 +13,12 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/dynamic" // typed clients take minutes to build
-	"k8s.io/client-go/dynamic/dynamicinformer"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 )
@@ -40,7 +43,6 @@ func run(arguments []string) error {
 	if err != nil {
 		return err
 	}
-	factory := dynamicinformer.NewDynamicSharedInformerFactory(client, 0)
 	stores := map[string]cache.Store{}
 	for _, name := range arguments[2:] {
 		at := strings.LastIndex(name, "/")
@@ -48,11 +50,23 @@ func run(arguments []string) error {
 		if err != nil {
 			return err
 		}
-		stores[name] = factory.ForResource(version.WithResource(name[at+1:])).Informer().GetStore()
+		stores[name] = inform(client.Resource(version.WithResource(name[at+1:])))
 	}
-	factory.Start(context.Background().Done())
-	factory.WaitForCacheSync(context.Background().Done())
 	return answer(stores)
+}
+
+// inform does what the package dynamicinformer does. That package imports every typed client, which takes minutes to
+// build.
+func inform(resource dynamic.ResourceInterface) cache.Store {
+	forever := context.Background()
+	source := &cache.ListWatch{
+		ListFunc:  func(options metav1.ListOptions) (runtime.Object, error) { return resource.List(forever, options) },
+		WatchFunc: func(options metav1.ListOptions) (watch.Interface, error) { return resource.Watch(forever, options) },
+	}
+	informer := cache.NewSharedInformer(source, &unstructured.Unstructured{}, 0)
+	go informer.Run(forever.Done())
+	cache.WaitForCacheSync(forever.Done(), informer.HasSynced)
+	return informer.GetStore()
 }
 
 func answer(stores map[string]cache.Store) error {

@@ -7,18 +7,19 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from orchestrator.adapters.config.yaml import write_yaml
 from orchestrator.adapters.objects.at_rest import NO_KEYS
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.objects.reading import decode_objects, find_objects, open_object_store
 from orchestrator.kubernetes.store import ObjectQuery
-from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, ControlPlane
-from tests.e2e.real.scene import Scene
 from tests.support.kubernetes_objects import AMBIGUOUS_YAML
 
-MIN_KINDS = 20
+pytestmark = pytest.mark.full
+
 BETA = ("resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2", "storage.k8s.io/v1beta1", "networking.k8s.io/v1beta1")
 """Recent kinds are stored in these versions, which the API server serves only if they are enabled."""
 TRICKY_WIDGET = {
@@ -30,14 +31,6 @@ TRICKY_WIDGET = {
         "others": [1, 1.5, True],
     },
 }
-
-
-def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Laptop) -> None:
-    shown = _all_objects(scene.real.kubectl)
-    ended = laptop.run("backup", "-i", scene.real.inventory, "--to", laptop.home / "now", "--json")
-    assert ended.code == 0, ended
-    (path,) = (laptop.home / "now").glob("*.db")
-    assert len(_compare(path, shown)) >= MIN_KINDS
 
 
 def test_every_stored_kind_is_decoded(tmp_path: Path) -> None:

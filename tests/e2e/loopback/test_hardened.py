@@ -6,11 +6,15 @@ import json
 from base64 import b64encode
 from pathlib import Path
 
+import pytest
+
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.proof.api_queries import read_api_responses, single_object
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import ControlPlane
 from tests.integration.templates.host import RUN, SHELLS, FakeHost, client_values
+
+pytestmark = pytest.mark.full
 
 ENCRYPTION = {
     "apiVersion": "apiserver.config.k8s.io/v1",

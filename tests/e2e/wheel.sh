@@ -1,0 +1,22 @@
+#!/bin/sh
+# wheel.sh DIRECTORY: installs the wheel as `pipx install .` does, with the newest dependencies, into DIRECTORY/venv.
+# Then runs the SSH configuration cases against it, in a copy of the tests that has no source beside it.
+set -eu
+checkout=$(cd "$(dirname "$0")/../.." && pwd)
+rm -rf "$1"
+mkdir -p "$1"
+cd "$1"
+
+"$checkout/.venv/bin/python" -m build --wheel --no-isolation --outdir . "$checkout" >/dev/null
+python3 -m venv venv
+venv/bin/pip install --quiet --disable-pip-version-check ./*.whl
+# Only the test runner is pinned. pip leaves the packages above as they are.
+grep -iE '^(pytest|pytest-asyncio|pytest-xdist|hypothesis)==' "$checkout/tests/constraints.txt" >runner.txt
+venv/bin/pip install --quiet --disable-pip-version-check --no-compile --requirement runner.txt
+venv/bin/pip freeze | grep -iE '^(asyncssh|cryptography|pydantic|rich|typer)=='
+
+cp -r "$checkout/tests" "$checkout/tools" "$checkout/pyproject.toml" .
+ln -s "$checkout/.cache" .cache
+# A newer dependency's deprecation warning breaks nothing for a user.
+venv/bin/python -m pytest -q -n 2 --override-ini filterwarnings= -m 'not full' \
+    tests/integration/ssh/test_openssh.py tests/integration/ssh/test_login.py
