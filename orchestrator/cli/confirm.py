@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from orchestrator.core.model.plan import PlanKind
 from orchestrator.errors import NotConfirmedError, suggest_retry
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ async def confirm_plan(
 
     with cluster.reporter.suspended():
         # For `finish`, always show the steps, because they name the files that will be deleted.
-        brief = not verbose and plan.kind != "finish"
+        brief = not verbose and plan.kind is not PlanKind.FINISH
         print_plan(stderr_console(), plan, verbose=verbose, brief=brief, resource_costs=cost_rows)
         # Repeat the data loss and the reboots above the prompt, because the plan may have scrolled off the screen.
         if confirm is None and (warnings := (*lost_lines(plan), *reboot_lines(plan))):

@@ -11,7 +11,7 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.model.plan import Estimate, Plan, StrategyName
+from orchestrator.core.model.plan import Estimate, Plan, PlanKind, StrategyName
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -113,7 +113,7 @@ def make_plan(
     )
     phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
     return Plan(
-        kind="restore",
+        kind=PlanKind.RESTORE,
         strategy=strategy,
         token=cluster_token(run) if manual else "",
         bump=bump,

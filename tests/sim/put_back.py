@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 
 from orchestrator.core.backups.catalog import FileFingerprint
-from orchestrator.core.model.plan import Estimate, Plan
+from orchestrator.core.model.plan import Estimate, Plan, PlanKind
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.scripts import scripts_used_by
@@ -32,7 +32,7 @@ def make_put_back_plan() -> Plan:
     changes = dict.fromkeys(("master-1", "master-3"), HostFileSet(sent, PATHS, ("kublr.service",)))
     phases = PutBackPlanner(INVENTORY, changes, RUN, LAPTOP).phases()
     return Plan(
-        kind="put-back",
+        kind=PlanKind.PUT_BACK,
         run=RUN,
         made_at_utc=builders.MADE_AT_UTC,
         tool_version="0.1.0",

@@ -19,7 +19,7 @@ from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.plan import Plan, StrategyName
+from orchestrator.core.model.plan import Plan, PlanKind, StrategyName
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -223,7 +223,7 @@ def plan(
     phases = RestorePlanner(cluster, views, distro, restore_strategy, RUN, LAPTOP).phases()
     members = restored_members(cluster, views, strategy)
     return Plan(
-        kind="restore",
+        kind=PlanKind.RESTORE,
         strategy=strategy,
         token=cluster_token(RUN) if strategy == "manual" else "",
         bump=bump,

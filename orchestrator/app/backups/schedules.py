@@ -19,7 +19,7 @@ from orchestrator.core.backups.schedules import (
     on_failure_unit,
     render_schedule_files,
 )
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import one_per_line, printable
@@ -74,7 +74,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, invent
     phases = SchedulePlanner(cluster.inventory, observation.facts_by_host, changing, run, laptop_name()).phases()
     plan = assemble_plan(
         cluster,
-        "schedule",
+        PlanKind.SCHEDULE,
         run,
         observation.facts_by_host,
         phases,

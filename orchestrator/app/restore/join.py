@@ -13,7 +13,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.core.checks.join import check_join, check_join_disk_space, healthy_peers
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
@@ -53,7 +53,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     )
     return assemble_plan(
         cluster,
-        "join",
+        PlanKind.JOIN,
         run,
         facts_by_host,
         phases,

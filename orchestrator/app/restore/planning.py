@@ -22,7 +22,7 @@ from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.machines import check_other_machines
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
+from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -137,7 +137,7 @@ def _plan_restore(
     members = restored_members(inventory, facts_by_host, strategy)
     return assemble_plan(
         cluster,
-        "restore",
+        PlanKind.RESTORE,
         run,
         facts_by_host,
         RestorePlanner(inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay).phases(),

@@ -30,7 +30,7 @@ from orchestrator.core.backups.host_changes import (
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
 from orchestrator.core.plans.services import managed_units
@@ -76,7 +76,7 @@ async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) ->
     phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
     estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
     paths = {"snapshot_path": archive.address, "inventory_path": str(inventory_path)}
-    plan = assemble_plan(cluster, "put-back", run, observation.facts_by_host, phases, estimate)
+    plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, observation.facts_by_host, phases, estimate)
     return PutBackPlan(plan.model_copy(update=paths), states, not_in_archive)
 
 
@@ -155,7 +155,7 @@ def _describe_change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], 
 
 
 async def plan_undo_put_back(
-    cluster: Cluster, kind: str, undone: Plan, facts_by_host: Mapping[str, HostFacts], run: str
+    cluster: Cluster, kind: PlanKind, undone: Plan, facts_by_host: Mapping[str, HostFacts], run: str
 ) -> Plan:
     """Plan the command ``kind`` for the put-back whose plan is ``undone``. ``run`` is the id of the new run.
 
@@ -164,17 +164,17 @@ async def plan_undo_put_back(
     """
     units = {host.name: control_plane_units(cluster, host) for host in cluster.inventory.hosts_to_stop}
     undo = PutBackUndoPlanner(cluster.inventory, units, undone.run, run, laptop_name())
-    if kind == "finish":
+    if kind is PlanKind.FINISH:
         return assemble_plan(
-            cluster, "finish", run, facts_by_host, undo.finish_phases(), no_outage_estimate(5), undoes=undone.run
+            cluster, PlanKind.FINISH, run, facts_by_host, undo.finish_phases(), no_outage_estimate(5), undoes=undone.run
         )
-    if kind == "unlock":
+    if kind is PlanKind.UNLOCK:
         raise RefusedError(f"run {undone.run} writes files: abort it instead", suggest_command("abort", undone.run))
     await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in cluster.inventory.hosts_to_stop))
     for host in cluster.inventory.hosts_to_stop:
         _require_stopped(cluster, host, facts_by_host[host.name])
     return assemble_plan(
-        cluster, "abort", run, facts_by_host, undo.undo_phases(), no_outage_estimate(5), undoes=undone.run
+        cluster, PlanKind.ABORT, run, facts_by_host, undo.undo_phases(), no_outage_estimate(5), undoes=undone.run
     )
 
 

@@ -29,7 +29,7 @@ from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
-from orchestrator.core.model.plan import Phase, Plan
+from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
 from orchestrator.core.plans.undo.finish import NothingLeftError
@@ -50,15 +50,12 @@ from orchestrator.errors import (
 
 UndoKind = Literal["abort", "rollback", "finish", "unlock"]
 
-_PLANNERS: dict[UndoKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
-    "abort": abort.plan_abort,
-    "rollback": rollback.plan_rollback,
-    "finish": finish.plan_finish,
-    "unlock": unlock.plan_unlock,
+_PLANNERS: dict[PlanKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
+    PlanKind.ABORT: abort.plan_abort,
+    PlanKind.ROLLBACK: rollback.plan_rollback,
+    PlanKind.FINISH: finish.plan_finish,
+    PlanKind.UNLOCK: unlock.plan_unlock,
 }
-_REVERSIBLE, _FINISHABLE = ("restore", "put-back"), ("restore", "rollback", "abort", "join", "put-back")
-_APPLIES_TO: dict[UndoKind, tuple[str, ...]] = {"abort": _REVERSIBLE, "rollback": _REVERSIBLE, "finish": _FINISHABLE}
-"""The kinds of run to which each undo applies. `unlock` is not listed, because it applies to every kind."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,27 +70,31 @@ class PlannedUndo:
     """
 
     plan: Plan
-    kind: UndoKind
+    kind: PlanKind
     target: LoadedRun
     facts_by_host: Mapping[str, HostFacts]
     other_runs: tuple[str, ...] = ()
 
 
 async def plan_undo(
-    cluster: Cluster, kind: UndoKind, run: str | None, overrides: frozenset[str] = frozenset()
+    cluster: Cluster, command: UndoKind, run: str | None, overrides: frozenset[str] = frozenset()
 ) -> PlannedUndo:
     """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
     Without ``run``, the target is the run that has claimed the masters. If there is no such run, `rollback` and
     `finish` choose the newest run to which they apply.
     """
-    history = await read_history(cluster) if kind in ("rollback", "finish") else RunHistory()
+    kind = PlanKind(command)
+    needs_history = kind in (PlanKind.ROLLBACK, PlanKind.FINISH)
+    history = await read_history(cluster) if needs_history else RunHistory()
     runs = history.runs
-    if kind in ("abort", "unlock") or run or await lookup_run(cluster, None):
-        return await _plan_undo(cluster, kind, _last_undo(run, runs) if kind == "finish" else run, runs, overrides)
-    candidates = [past for past in runs if past.plan.kind in _APPLIES_TO[kind] and not past.undone_by]
+    if not needs_history or run or await lookup_run(cluster, None):
+        return await _plan_undo(
+            cluster, kind, _last_undo(run, runs) if kind is PlanKind.FINISH else run, runs, overrides
+        )
+    candidates = [past for past in runs if _applies_to(kind, past.plan) and not past.undone_by]
     _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
-    if kind == "rollback" and candidates:
+    if kind is PlanKind.ROLLBACK and candidates:
         return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
     for past in candidates:
         if not past.finished_by:
@@ -106,7 +107,13 @@ async def plan_undo(
     raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
 
 
-def _refuse_ambiguous_choice(kind: UndoKind, history: RunHistory, candidate: PastRun | None) -> None:
+def _applies_to(kind: PlanKind, target: Plan) -> bool:
+    if kind.reverts_a_run:
+        return target.kind.can_roll_back
+    return kind is PlanKind.UNLOCK or target.kind.keeps_data
+
+
+def _refuse_ambiguous_choice(kind: PlanKind, history: RunHistory, candidate: PastRun | None) -> None:
     """Raise RefusedError if a run with an unreadable plan is newer than ``candidate``, the run to be chosen."""
     for run, reason in history.unreadable.items():
         if candidate is None or run > candidate.plan.run:
@@ -128,7 +135,7 @@ def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
 
 async def _plan_undo(
     cluster: Cluster,
-    kind: UndoKind,
+    kind: PlanKind,
     run: str | None,
     runs: Sequence[PastRun],
     overrides: frozenset[str],
@@ -141,26 +148,29 @@ async def _plan_undo(
     _require_applicable(kind, loaded)
     facts_by_host = await _observe_hosts(loaded.cluster, undone.kind)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
-    if kind != "unlock":  # two competing runs may each have claimed some masters, and either run may be unlocked
+    # Two competing runs may each have claimed some masters, and either run may be unlocked.
+    if kind is not PlanKind.UNLOCK:
         _refuse_other_claims(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
-    other_runs = runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind == "finish" else ()
+    other_runs = (
+        runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
+    )
     plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
-    if kind == "rollback" and undone.kind == "restore":
+    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
         plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), loaded)
     return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs)
 
 
-def _require_applicable(kind: UndoKind, loaded: LoadedRun) -> None:
+def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
     """Raise RefusedError if this undo does not apply to the run's kind, or if the run is already undone."""
     state, undone = loaded.state, loaded.plan
-    if undone.kind not in _APPLIES_TO.get(kind, (undone.kind,)):
+    if not _applies_to(kind, undone):
         raise RefusedError(
             f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows how to continue",
             suggest_command("status", undone.run),
         )
-    if state.undone_by and kind != "unlock":
+    if state.undone_by and kind is not PlanKind.UNLOCK:
         raise RefusedError(
             f"run {undone.run} is already undone, by run {state.undone_by}",
             suggest_command("status", state.undone_by),
@@ -201,10 +211,10 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
-async def _observe_hosts(cluster: Cluster, kind: str) -> dict[str, HostFacts]:
+async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFacts]:
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     observation = await cluster.observe()
-    if kind == "put-back":  # the masters' configuration is expected to be faulty, or it would not be put back
+    if kind is PlanKind.PUT_BACK:  # the masters' configuration is expected to be faulty, or it would not be put back
         return observation.facts_by_host
     refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
     return observation.facts_by_host
@@ -222,11 +232,11 @@ def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFact
 
 
 async def _build_plan(
-    kind: UndoKind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
+    kind: PlanKind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
 ) -> Plan:
     cluster, state, plan = loaded.cluster, loaded.state, loaded.plan
-    if plan.kind == "put-back":
-        if kind == "finish" and not is_released(plan, state.records):
+    if plan.kind is PlanKind.PUT_BACK:
+        if kind is PlanKind.FINISH and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is still open", suggest_command("resume", plan.run))
         return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
     _require_same_volumes(plan, facts_by_host)
@@ -256,8 +266,8 @@ async def _build_plan(
         undoes=plan.run,
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
-        snapshot_path="" if plan.had_quorum or kind != "abort" else plan.snapshot_path,
-        replay=None if plan.had_quorum or kind != "abort" else plan.replay,
+        snapshot_path="" if plan.had_quorum or kind is not PlanKind.ABORT else plan.snapshot_path,
+        replay=None if plan.had_quorum or kind is not PlanKind.ABORT else plan.replay,
     )
 
 
@@ -279,7 +289,7 @@ async def _fence(undo: PlannedUndo) -> None:
     Unreachable workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
     sends nothing more to the workers either.
     """
-    if undo.kind == "finish":
+    if undo.kind is PlanKind.FINISH:
         return
     cluster, run = undo.target.cluster, undo.target.plan.run
     cluster.reporter.note(f"waiting until no step of run {run} is running")

@@ -14,7 +14,7 @@ from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.plan import MasterFacts, Plan
+from orchestrator.core.model.plan import MasterFacts, Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, contents_query, read_member_evidence
 from orchestrator.errors import OrchestratorError
@@ -26,7 +26,7 @@ async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) ->
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
     """
-    if plan.kind != "restore" or plan.snapshot is None or plan.restored is None:
+    if plan.kind is not PlanKind.RESTORE or plan.snapshot is None or plan.restored is None:
         return None
     evidence = Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
     cluster.reporter.note("reading the restored cluster")

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from orchestrator.app.runs.history import RunState, build_run_state, query_run_facts
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.down import Component, DownComponents, still_down
 from orchestrator.core.runs.markers import parse_hold, parse_run
 from orchestrator.core.runs.status import is_released
@@ -52,7 +52,7 @@ async def down_in_cluster(cluster: Cluster) -> DownComponents:
 
 async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> DownComponents:
     """Return the components that are down because of a run, or because of the runs that it undid or replaced."""
-    if plan.kind != "unlock" and is_released(plan, state.records):
+    if plan.kind is not PlanKind.UNLOCK and is_released(plan, state.records):
         return {}
     return still_down(plan, state.records, await down_before_run(cluster, plan, depth))
 
@@ -62,7 +62,7 @@ async def down_before_run(cluster: Cluster, plan: Plan, depth: int = _MAX_CHAIN_
 
     Those components were stopped by the earlier run that this run undoes or replaces.
     """
-    if not plan.undoes or plan.kind == "finish" or not depth:
+    if not plan.undoes or plan.kind is PlanKind.FINISH or not depth:
         return {}
     return await _down_after(cluster, plan.undoes, depth - 1)
 

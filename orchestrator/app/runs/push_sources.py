@@ -21,7 +21,7 @@ from orchestrator.app.sources.locations import fetch_snapshot, private_spool
 from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocation, SftpLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.plan import Plan, Push
+from orchestrator.core.model.plan import Plan, PlanKind, Push
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
@@ -50,7 +50,7 @@ class PushSources:
 
     async def open(self, push: Push) -> PushSource:
         """Return the source of a push. Raises UsageError or HaltedError if its bytes are not available."""
-        if self.plan.kind == "put-back":
+        if self.plan.kind is PlanKind.PUT_BACK:
             return await self._from_archive(push)
         if push.source_host and not (push.sha256 and self.snapshot):
             return await self._from_host(push)

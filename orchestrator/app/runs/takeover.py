@@ -21,7 +21,6 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.reconcile import median_live_claim
 from orchestrator.core.plans.take_over import with_take_over
-from orchestrator.core.runs.past import UNDO_KINDS
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.text import with_advice
 from orchestrator.engine.observe import Observation
@@ -74,7 +73,7 @@ async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over
         run, next_step = claims[0].run, error.next_step
         with suppress(OrchestratorError):
             open_plan = await (await require_run(cluster, run)).read_likely_plan(cluster)
-            if open_plan.kind in UNDO_KINDS:  # resuming an undo would restore nothing
+            if open_plan.kind.reverts_a_run:  # resuming an undo would restore nothing
                 next_step = suggest_retry("--take-over", run)
         advice = f"if that run cannot finish, add --take-over {run}"
         raise LockedError(with_advice(error.message, advice), next_step) from None

@@ -15,7 +15,7 @@ from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
 from orchestrator.errors import LockedError, UsageError, suggest_command
@@ -43,7 +43,7 @@ async def plan_workers(cluster: Cluster) -> Plan:
     await _resolve_node_names(cluster, facts_by_host)
     phases = plan_worker_restart(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name())
     estimate = no_outage_estimate(len(cluster.inventory.workers) * 60)
-    return assemble_plan(cluster, "workers", run, facts_by_host, phases, estimate, findings=preflight.findings)
+    return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=preflight.findings)
 
 
 async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -105,7 +105,7 @@ async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState |
     if start_phase and not any(step.name in started_steps for step in start_phase.steps):
         raise LockedError(f"run {plan.run} has not reached its workers yet", suggest_command("resume", plan.run))
     planned = plan.inventory.policies.workers.restart.value
-    if plan.kind == "workers" and policy not in ("", planned):
+    if plan.kind is PlanKind.WORKERS and policy not in ("", planned):
         message = f"run {plan.run} is unfinished, and restarts the workers with `--restart {planned}`, not {policy}"
         raise LockedError(message, suggest_command("resume", plan.run))
     return state

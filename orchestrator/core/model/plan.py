@@ -14,7 +14,8 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, PrivateAttr
+from pydantic import Field, GetCoreSchemaHandler, PrivateAttr
+from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Call, Exec, Script
@@ -45,8 +46,50 @@ Such a plan can be shown and its run can be undone, but the plan is never execut
 """
 StrategyName = Literal["aided", "manual"]
 """Who restores the snapshot: the distribution's agent (`aided`), or this tool with etcdutl (`manual`)."""
-PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort", "rollback", "finish", "unlock"]
-"""The command for which a plan was made. `workers` is `restart-workers`, and `schedule` is `backup schedule`."""
+
+
+class PlanKind(StrEnum):
+    """The command for which a plan was made."""
+
+    RESTORE = "restore"
+    WORKERS = "workers"  # `restart-workers`
+    JOIN = "join"
+    SCHEDULE = "schedule"  # `backup schedule`
+    PUT_BACK = "put-back"
+    ABORT = "abort"
+    ROLLBACK = "rollback"
+    FINISH = "finish"
+    UNLOCK = "unlock"
+
+    @property
+    def can_roll_back(self) -> bool:
+        """Whether `abort` and `rollback` apply to such a run."""
+        return self in (PlanKind.RESTORE, PlanKind.PUT_BACK)
+
+    @property
+    def reverts_a_run(self) -> bool:
+        return self in (PlanKind.ABORT, PlanKind.ROLLBACK)
+
+    @property
+    def keeps_data(self) -> bool:
+        """Whether such a run may leave old data or files on the masters, until `finish` deletes them."""
+        return self.can_roll_back or self.reverts_a_run or self is PlanKind.JOIN
+
+    @property
+    def replaces_data(self) -> bool:
+        """Whether such a run starts every member on other data than the cluster last served."""
+        return self in (PlanKind.RESTORE, PlanKind.ROLLBACK)
+
+    @property
+    def restarts_cluster(self) -> bool:
+        """Whether the whole control plane may be down until such a run has started it."""
+        return self is PlanKind.RESTORE or self.reverts_a_run
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: type, handler: GetCoreSchemaHandler) -> CoreSchema:
+        # The published schemas list the values in place. Pydantic would move an enum to a definition of its own.
+        values = core_schema.literal_schema([kind.value for kind in cls])
+        return core_schema.no_info_after_validator_function(cls, values)
 
 
 # --- Actions, queries and probes -------------------------------------------------------------------------
@@ -354,7 +397,7 @@ class Plan(Frozen):
     @property
     def is_undo(self) -> bool:
         """Whether the plan undoes or finishes another run. A restore that takes over from another run does neither."""
-        return bool(self.undoes) and self.kind != "restore"
+        return bool(self.undoes) and self.kind is not PlanKind.RESTORE
 
     @property
     def had_quorum(self) -> bool:

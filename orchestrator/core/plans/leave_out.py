@@ -67,7 +67,7 @@ def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tupl
 
     Such a plan only frees the masters for a new restore. The phases of any other plan are returned unchanged.
     """
-    if kind not in ("abort", "rollback") or len(inventory.masters) > len(inventory.left_out):
+    if not kind.reverts_a_run or len(inventory.masters) > len(inventory.left_out):
         return phases
     return tuple(_without_quorum_wait(phase) for phase in phases)
 

@@ -21,7 +21,7 @@ from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, missing_na
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.plan import Judge, Phase, Probe, Query, Step, StrategyName, ToolFile
+from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import AidedStrategy
 from orchestrator.core.plans.api import ApiStartPlanner
@@ -211,7 +211,7 @@ class RestorePlanner:
         )
 
     def _volumes(self) -> Phase:
-        context = HookContext("restore", self.run, self.inventory.cluster, self.strategy.snapshot)
+        context = HookContext(PlanKind.RESTORE, self.run, self.inventory.cluster, self.strategy.snapshot)
         held = probe_all(self.machines, self.services.held_query)
         return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)
 

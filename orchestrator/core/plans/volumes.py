@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.plan import Pause, Phase, Probe, Step
+from orchestrator.core.model.plan import Pause, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import make_phase
@@ -35,7 +35,7 @@ class HookContext:
         undoes: The id of the run that is being undone, if any.
     """
 
-    kind: str
+    kind: PlanKind
     run: str
     cluster: str
     snapshot: SnapshotFacts
@@ -44,7 +44,7 @@ class HookContext:
     def environment(self, masters: Sequence[Master]) -> dict[str, str]:
         """Return the environment variables that a hook gets on any machine. They contain no secrets."""
         variables = {
-            "ORCHESTRATOR_KIND": self.kind,
+            "ORCHESTRATOR_KIND": self.kind.value,
             "ORCHESTRATOR_RUN": self.run,
             "ORCHESTRATOR_CLUSTER": self.cluster,
             MASTERS_ENV: " ".join(master.name for master in masters),

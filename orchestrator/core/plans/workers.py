@@ -22,7 +22,7 @@ from orchestrator.core.hosts.queries import api_values, client_values
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, Probe, Query, Reboot, Step
+from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.master import build_masters
@@ -227,7 +227,7 @@ def merge_workers(plan: Plan, current: Inventory) -> Inventory:
     dropped = [host for host in planned.workers if host.name not in listed] + list(planned.skipped)
     workers = listed | {host.name: host.model_copy(update={"role": Role.SKIPPED}) for host in dropped}
     policy = current.policies.workers
-    if plan.kind == "workers":  # `restart-workers --restart` may have overridden the inventory
+    if plan.kind is PlanKind.WORKERS:  # `restart-workers --restart` may have overridden the inventory
         policy = policy.model_copy(update={"restart": planned.policies.workers.restart})
     policies = planned.policies.model_copy(update={"workers": policy})
     return planned.model_copy(update={"hosts": (*others, *workers.values()), "policies": policies})
@@ -257,8 +257,8 @@ def replan_workers(
 
     ``scripts`` has the text of this release's host scripts, by file name.
     """
-    inventory = with_rollback_restart(merged) if plan.kind == "rollback" else merged
-    is_stale = plan.kind == "restore" and not plan.bump
+    inventory = with_rollback_restart(merged) if plan.kind is PlanKind.ROLLBACK else merged
+    is_stale = plan.kind is PlanKind.RESTORE and not plan.bump
     restarts = WorkerRestartPlanner(
         inventory, facts_by_host, distro, plan.run, with_masters=False, watches_are_stale=is_stale
     ).phase()

@@ -14,7 +14,7 @@ from pydantic import Field
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import printable, to_int
 from orchestrator.core.timeouts import COUNT_OBJECTS_S, RENEWAL_S
@@ -85,7 +85,7 @@ def api_server_queries(plan: Plan) -> dict[str, Script]:
 
     The result is empty unless the plan is a restore or a rollback.
     """
-    if plan.kind not in ("restore", "rollback"):
+    if not plan.kind.replaces_data:
         return {}
     phases = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
     barrier_queries = [query for phase in phases if phase and phase.barrier for query in phase.barrier.looks]
@@ -117,7 +117,7 @@ def without_watch(query: Script) -> Script:
 
 def expected_counts(plan: Plan) -> dict[str, int]:
     """Return the snapshot's object count for each resource whose count is expected to stay the same."""
-    counts = plan.cost.counts if plan.cost and plan.kind == "restore" else ()
+    counts = plan.cost.counts if plan.cost and plan.kind is PlanKind.RESTORE else ()
     ignored = SELF_MANAGED_RESOURCES | NOT_SERVED
     return {row.resource: row.snapshot for row in counts if row.resource not in ignored and row.snapshot}
 

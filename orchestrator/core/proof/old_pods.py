@@ -46,7 +46,7 @@ def pod_age_queries(plan: Plan) -> dict[str, Script]:
 
     The result is empty unless the plan is a restore or a rollback without a revision bump.
     """
-    if plan.kind not in ("restore", "rollback") or plan.bump:
+    if not plan.kind.replaces_data or plan.bump:
         return {}
     hosts = (*plan.inventory.hosts_to_stop, *plan.inventory.workers)
     return {

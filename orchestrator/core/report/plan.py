@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Phase, Plan, Reboot
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.replay import replay_lines
@@ -39,15 +39,15 @@ Lines = tuple[tuple[str, str], ...]
 
 
 PLAN_TITLES = {
-    "restore": "Restore etcd on",
-    "workers": "Restart the workers of",
-    "join": "Let one etcd member join",
-    "schedule": "Schedule backups of etcd on",
-    "put-back": "Write the files of the masters of",
-    "abort": "Abort a run on",
-    "rollback": "Roll back a restore on",
-    "finish": "Finish a run on",
-    "unlock": "Unlock the masters of",
+    PlanKind.RESTORE: "Restore etcd on",
+    PlanKind.WORKERS: "Restart the workers of",
+    PlanKind.JOIN: "Let one etcd member join",
+    PlanKind.SCHEDULE: "Schedule backups of etcd on",
+    PlanKind.PUT_BACK: "Write the files of the masters of",
+    PlanKind.ABORT: "Abort a run on",
+    PlanKind.ROLLBACK: "Roll back a restore on",
+    PlanKind.FINISH: "Finish a run on",
+    PlanKind.UNLOCK: "Unlock the masters of",
 }
 """The title for each kind of plan. The cluster's name is appended to it."""
 
@@ -188,10 +188,10 @@ def old_data_paths(plan: Plan) -> dict[str, str]:
     The paths are taken from the scripts of the `keep` phase. A master that rejoins the cluster may have no old data.
     For a rollback, the old data is the data that the rollback replaces.
     """
-    if plan.kind == "rollback":
+    if plan.kind is PlanKind.ROLLBACK:
         swaps = (step for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_SWAP)
         return {step.host: str(step.act.values["aside"]) for step in swaps if isinstance(step.act, Script)}
-    phase = plan.phase(PhaseName.KEEP) if plan.kind != "join" or plan.estimate.kept_bytes else None
+    phase = plan.phase(PhaseName.KEEP) if plan.kind is not PlanKind.JOIN or plan.estimate.kept_bytes else None
     steps = phase.steps if phase else ()
     return {step.host: str(step.act.values["kept"]) for step in steps if isinstance(step.act, Script)}
 
@@ -292,11 +292,11 @@ def plan_footer(plan: Plan) -> str:
     parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
     if plan.undoes:
         parts.append(_describe_relation(plan))
-    if plan.kind == "join":
+    if plan.kind is PlanKind.JOIN:
         parts.append("1 member to join")
-    elif plan.kind == "schedule":
+    elif plan.kind is PlanKind.SCHEDULE:
         parts.append("timers to write")
-    elif plan.kind == "put-back":
+    elif plan.kind is PlanKind.PUT_BACK:
         parts.append("files to write")
     elif phase or not plan.undoes:
         verb = "reboot" if reboots_workers(plan) else "restart"

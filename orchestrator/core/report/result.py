@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from orchestrator.core.backups.host_changes import archive_directory
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import RestoredState
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -51,7 +51,7 @@ def result_lines(
         lines.append(("workers", _describe_workers(plan, result)))
     lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
     if old_data := describe_old_data(plan):
-        rollback_hint = "`rollback` puts it back, " if plan.kind == "restore" and plan.had_quorum else ""
+        rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
         lines.append(
             ("old data", f"kept in {old_data}; {rollback_hint}`finish` deletes it{_same_id_warning(plan, result)}")
         )
@@ -59,7 +59,7 @@ def result_lines(
         lines.append(
             ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
         )
-    if plan.inventory.left_out and plan.kind in ("restore", "rollback"):
+    if plan.inventory.left_out and plan.kind.replaces_data:
         lines.append(("left out", _describe_left_out(plan)))
     lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
     lines.append(("next", next_command(plan, result, served, identity).to_shell(inventory)))
@@ -73,7 +73,7 @@ def _same_id_warning(plan: Plan, result: RunResult) -> str:
     """
     old_ids = {master.cluster_id for master in plan.facts if master.cluster_id}
     old_ids |= set() if plan.token else {plan.predicted_ids.cluster}
-    if plan.kind == "rollback" or not result.proof or result.proof.cluster_id not in old_ids:
+    if plan.kind is PlanKind.ROLLBACK or not result.proof or result.proof.cluster_id not in old_ids:
         return ""
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
@@ -122,15 +122,15 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
         return served.next_step
     if result.old_pods:
         return RESTART_OLD_PODS
-    if plan.kind == "schedule":
+    if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
-    if plan.kind == "put-back":
+    if plan.kind is PlanKind.PUT_BACK:
         return _next_after_put_back(plan, identity)
-    if plan.kind == "abort" and any(
+    if plan.kind is PlanKind.ABORT and any(
         step.name == StepName.COMMIT_OLD_FILES for phase in plan.phases for step in phase.steps
     ):
         return suggest_command("check")
-    if plan.kind == "abort" and plan.snapshot_path:  # the cluster had no quorum before the restore
+    if plan.kind is PlanKind.ABORT and plan.snapshot_path:  # the cluster had no quorum before the restore
         manual = ("--strategy", "manual") if plan.inventory.left_out else ()
         return suggest_command(
             "plan", "--snapshot", plan.snapshot_path, *plan.replay_options, *without_options(plan), *manual
@@ -138,7 +138,7 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
     if _lacks_quorum(plan):
         without_flags = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
         return suggest_command("check", *without_flags)
-    if plan.inventory.left_out and plan.kind == "restore":
+    if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
         return suggest_command("join", plan.inventory.left_out[0].name)
     return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
 
@@ -162,25 +162,25 @@ def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
 
 def _lacks_quorum(plan: Plan) -> bool:
     """Return whether an abort or a rollback excludes too many masters for a quorum. See `core.plans.leave_out`."""
-    return plan.kind in ("abort", "rollback") and len(plan.inventory.left_out) >= len(plan.masters)
+    return plan.kind.reverts_a_run and len(plan.inventory.left_out) >= len(plan.masters)
 
 
 _UNDO_VERDICTS = {
-    "abort": "aborted: run {run} is undone",
-    "rollback": "rolled back: every member runs on the data from before run {run}, and all agree",
-    "finish": "finished: the files and old data of run {run} are deleted; its safety snapshot, if any, stays",
-    "unlock": "unlocked: run {run} no longer holds a master",
+    PlanKind.ABORT: "aborted: run {run} is undone",
+    PlanKind.ROLLBACK: "rolled back: every member runs on the data from before run {run}, and all agree",
+    PlanKind.FINISH: "finished: the files and old data of run {run} are deleted; its safety snapshot, if any, stays",
+    PlanKind.UNLOCK: "unlocked: run {run} no longer holds a master",
 }
 
 
 def _verdict(plan: Plan, result: RunResult) -> str:
-    if plan.kind == "workers":
+    if plan.kind is PlanKind.WORKERS:
         return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
-    if plan.kind == "schedule":
+    if plan.kind is PlanKind.SCHEDULE:
         return "written: the masters' schedules are as shown; they have not taken a backup yet"
-    if plan.kind == "put-back":
+    if plan.kind is PlanKind.PUT_BACK:
         return "written: every path is as in the archive; no service was started"
-    if plan.kind == "join":
+    if plan.kind is PlanKind.JOIN:
         return "rejoined: the member has the others' data, and all agree"
     verdict = "restored: every member is proven to hold the snapshot"
     if _lacks_quorum(plan):

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.core.hosts.host_facts import Claim
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
 from orchestrator.core.report.plan import phase_heading
 from orchestrator.core.runs.down import DownComponents
@@ -130,7 +130,7 @@ def _starts_outage(step: str) -> bool:
 
 def _describe_old_data(plan: Plan, name: PhaseName) -> str:
     names = [phase.name for phase in plan.phases]
-    if plan.kind != "restore" or PhaseName.KEEP not in names:
+    if plan.kind is not PlanKind.RESTORE or PhaseName.KEEP not in names:
         return ""
     return "old data kept" if names.index(name) >= names.index(PhaseName.KEEP) else "old data in place"
 
@@ -145,7 +145,7 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
         "starts the masters on their old data; nothing is lost" if is_stopped else "frees the masters; nothing is lost"
     )
     meanings = {
-        "abort": "puts the old files back, and frees the masters" if plan.kind == "put-back" else abort_meaning,
+        "abort": "puts the old files back, and frees the masters" if plan.kind is PlanKind.PUT_BACK else abort_meaning,
         "rollback": "stops all masters and puts the old data back; what was written since the restore is lost",
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
         "unlock": "gives up, and frees the masters",

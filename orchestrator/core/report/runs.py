@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.documents import RunEntry, RunsDocument
 from orchestrator.core.report.down import down_json
 from orchestrator.core.report.plan import describe_old_data
@@ -41,7 +42,9 @@ def kept_data_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]
     if not run.commands:
         return ()
     commands = ((command, suggest_command(command, run.plan.run).to_shell(inventory)) for command in run.commands)
-    snapshot = (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind == "rollback" else ()
+    snapshot = (
+        (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind is PlanKind.ROLLBACK else ()
+    )
     return ("old data", describe_old_data(run.plan) or "none"), *snapshot, *commands
 
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.model.plan import Plan, Step
+from orchestrator.core.model.plan import Plan, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
 from orchestrator.core.runs.late import late_marker
 from orchestrator.core.runs.markers import RecordsByHost
@@ -77,7 +77,7 @@ def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[Phas
     etcd = (Component.ETCD,) if host in plan.masters else ()
     control_plane = (Component.API_SERVER, Component.CONTROLLERS)
     if not plan.can_run:  # a plan of the old release e244001, which stopped everything in one phase
-        return {PhaseName.STOP: (*etcd, *(control_plane if plan.kind != "join" else ()))}
+        return {PhaseName.STOP: (*etcd, *(control_plane if plan.kind is not PlanKind.JOIN else ()))}
     has_api_server = any(
         step.name == StepName.STOP_PROCESSES and isinstance(step.act, Script) and step.act.values.get("port")
         for step in steps

@@ -10,16 +10,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers
-
-KINDS_THAT_KEEP_DATA = ("restore", "rollback", "abort", "join", "put-back")
-"""The kinds of run that leave old data or files on the masters, until `finish` deletes them."""
-UNDO_KINDS = ("abort", "rollback")
-"""The kinds of run that revert another run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,21 +72,21 @@ def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ())
     ``unreadable`` has the ids of runs that could not be read. Such a run may have been a restore, so it counts as
     superseding all earlier runs.
     """
-    finishes = [run.plan for run in observed if run.plan.kind == "finish" and not _stopped_in(run)]
+    finishes = [run.plan for run in observed if run.plan.kind is PlanKind.FINISH and not _stopped_in(run)]
     finished = {name: plan.run for plan in finishes for name in _finished_by(plan)}
-    kinds = {run.plan.run: run.plan.kind for run in observed}
+    reverting_runs = {run.plan.run for run in observed if run.plan.kind.reverts_a_run}
     runs: list[PastRun] = []
     later_restores: tuple[str, ...] = ()
     for run in observed:
         plan, stopped_in, finished_by = run.plan, _stopped_in(run), finished.get(run.plan.run, "")
-        keeps_data = plan.kind in KINDS_THAT_KEEP_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
+        keeps_data = plan.kind.keeps_data and (plan.kind is not PlanKind.JOIN or plan.estimate.kept_bytes > 0)
         has_leftovers = keeps_data and not (stopped_in or run.undone_by or finished_by)
         superseded_by = tuple(sorted({*later_restores, *(name for name in unreadable if name > plan.run)}))
         can_roll_back = has_leftovers and not superseded_by and _can_roll_back(run)
         rollback = ("rollback",) if can_roll_back else ()
         finish = ("finish",) if has_leftovers else ()
         runs.append(PastRun(plan, stopped_in, run.undone_by, finished_by, (*rollback, *finish), superseded_by))
-        if _is_in_effect(run, kinds):
+        if _is_in_effect(run, reverting_runs):
             later_restores = (plan.run, *later_restores)
     return tuple(runs)
 
@@ -104,13 +99,13 @@ def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier
     """
     by_name = {other.plan.run: other for other in runs}
     earlier = runs[runs.index(run) + 1 :] if include_earlier_undos else ()
-    undos = [other for other in earlier if other.plan.kind in UNDO_KINDS and "finish" in other.commands]
+    undos = [other for other in earlier if other.plan.kind.reverts_a_run and "finish" in other.commands]
     names: list[str] = []
     for name in (run.plan.undoes, *(undo.plan.run for undo in undos)):
         while name and name not in (run.plan.run, *names):
             names.append(name)
             name = by_name[name].plan.undoes if name in by_name else ""
-    return tuple(name for name in names if name not in by_name or by_name[name].plan.kind != "put-back")
+    return tuple(name for name in names if name not in by_name or by_name[name].plan.kind is not PlanKind.PUT_BACK)
 
 
 def _finished_by(finish: Plan) -> Iterator[str]:
@@ -123,17 +118,17 @@ def _finished_by(finish: Plan) -> Iterator[str]:
 
 def _can_roll_back(run: ObservedRun) -> bool:
     """Return whether the run can be rolled back: the old cluster had a quorum, and no master was replaced since."""
-    if run.plan.kind == "restore":
+    if run.plan.kind is PlanKind.RESTORE:
         return run.plan.had_quorum and not masters_without_markers(run.plan, run.records)
-    return run.plan.kind == "put-back"
+    return run.plan.kind.can_roll_back
 
 
-def _is_in_effect(run: ObservedRun, kinds: Mapping[str, str]) -> bool:
+def _is_in_effect(run: ObservedRun, reverting_runs: Collection[str]) -> bool:
     """Return whether the run is a restore that has replaced the cluster's data and was not undone."""
     has_started = any(
         step_phase(record.step) is PhaseName.START for records in run.records.values() for record in records
     )
-    return run.plan.kind == "restore" and has_started and kinds.get(run.undone_by) not in UNDO_KINDS
+    return run.plan.kind is PlanKind.RESTORE and has_started and run.undone_by not in reverting_runs
 
 
 def _stopped_in(run: ObservedRun) -> str:

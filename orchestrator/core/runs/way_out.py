@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.plan import Phase, Plan, Push
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.late import without_options
 from orchestrator.core.runs.markers import RecordsByHost
@@ -34,14 +34,14 @@ def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -
     ``avoid`` lists the masters that may lack the run's files, which are its copy of the snapshot and the old data.
     """
     names = [planned.name for planned in plan.phases]
-    if plan.kind == "restore" and not plan.undoes:
+    if plan.kind is PlanKind.RESTORE and not plan.undoes:
         if PhaseName.START not in names[: names.index(phase) + 1]:
             return suggest_command("abort", plan.run, *without_options(plan))
         if plan.had_quorum and not avoid:
             return suggest_command("rollback", plan.run, *without_options(plan))
-    if plan.kind == "restore" or (plan.kind in ("abort", "rollback") and PhaseName.START in names):
+    if plan.kind is PlanKind.RESTORE or (plan.kind.reverts_a_run and PhaseName.START in names):
         return take_over_command(plan, phase, avoid)
-    return suggest_command("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
+    return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, *without_options(plan))
 
 
 def explain_way_out(command: NextStep) -> str:
@@ -65,7 +65,7 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
     # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of
     # masters.
-    if plan.kind == "restore" or plan.inventory.left_out:
+    if plan.kind is PlanKind.RESTORE or plan.inventory.left_out:
         options += ["--strategy", "manual"]
     return suggest_command("restore", *options)
 
@@ -120,7 +120,7 @@ def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wr
         is_wrong: Whether a check has found a state that waiting cannot change.
         is_repeat: Whether an earlier attempt has already tried what failed.
     """
-    if plan.kind not in ("restore", "abort", "rollback"):
+    if not plan.kind.restarts_cluster:
         return is_wrong or is_repeat
     if phase in (PhaseName.CLAIM, PhaseName.WORKERS, PhaseName.RELEASE):
         return False  # the cluster is either unchanged or serving

@@ -25,7 +25,7 @@ COMMANDS = {" ".join(path): command for path, command in commands()}
 PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "ssh", "sftp"}
 COMMAND_NAMES = {
     "command": ("abort", "finish", "resume", "rollback"),
-    "'abort' if plan.kind == 'put-back' else 'unlock'": ("abort", "unlock"),
+    "'abort' if plan.kind.can_roll_back else 'unlock'": ("abort", "unlock"),
     "undo.kind": tuple(HELP_BY_COMMAND),
     "undoing.kind": tuple(HELP_BY_COMMAND),
 }

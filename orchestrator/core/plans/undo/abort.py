@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from orchestrator.core import timeouts
-from orchestrator.core.model.plan import Phase, Step
+from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_all, script_step, step_dir
@@ -40,7 +40,7 @@ def plan_abort(target: UndoTarget) -> tuple[Phase, ...]:
     target.require_old_data(is_set_aside=False)
     stopped = target.has_phase_started(PhaseName.STOP) or bool(target.holds)
     start = (
-        (*undo_volumes_phase(target, "abort"), _restart_phase(target), *undo_api_phase(target, target.masters))
+        (*undo_volumes_phase(target, PlanKind.ABORT), _restart_phase(target), *undo_api_phase(target, target.masters))
         if stopped
         else ()
     )

@@ -10,7 +10,7 @@ from dataclasses import replace
 from itertools import count
 
 from orchestrator.core import timeouts
-from orchestrator.core.model.plan import Phase, Step
+from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import script_step
@@ -38,7 +38,8 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     # One released master is enough: a master that was replaced after the run has no record of the run at all.
     if target.claims or not any(leftovers.released for leftovers in target.leftovers.values()):
         raise target.refused("is still open", "resume")
-    if target.plan.kind != "join":  # a `join` run can be cleaned up even if other masters have not joined yet
+    # A `join` run can be cleaned up even if other masters have not joined yet.
+    if target.plan.kind is not PlanKind.JOIN:
         _require_all_rejoined(target)
     if not any(
         leftovers.paths

@@ -17,7 +17,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Order, Phase, Probe, Step
+from orchestrator.core.model.plan import Order, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
@@ -71,7 +71,7 @@ def undo_claim_phase(target: UndoTarget, masters: Sequence[Master], *, takes_ove
     )
 
 
-def undo_volumes_phase(target: UndoTarget, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
+def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = None) -> tuple[Phase, ...]:
     """Return the phase in which a hook or the operator reverts the persistent volumes.
 
     Return nothing if the target run has not changed the volumes. ``kind`` is `abort` or `rollback`. ``held`` is a check

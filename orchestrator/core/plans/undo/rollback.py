@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.model.plan import Phase, Plan, Probe, Step
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_all, script_step
@@ -45,7 +45,7 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
         restore_phases[PhaseName.DOWN],
         _verify_old_data_phase(target, held=restore_phases[PhaseName.KEEP].requires),
         _swap_phase(target, held=restore_phases[PhaseName.COMMIT].requires),
-        *undo_volumes_phase(target, "rollback", restore_phases[PhaseName.COMMIT].requires),
+        *undo_volumes_phase(target, PlanKind.ROLLBACK, restore_phases[PhaseName.COMMIT].requires),
         _start_phase(target),
         *undo_api_phase(target, target.masters_with_data),
         _workers_phase(target),

@@ -16,7 +16,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe
+from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, PlanKind, Probe
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
 from orchestrator.core.plans.master import ApiHost, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -198,7 +198,7 @@ class UndoTarget:
 
         Undoing the target run would leave those services down.
         """
-        if self.plan.kind == "restore" and self.plan.undoes and self.down:
+        if self.plan.kind is PlanKind.RESTORE and self.plan.undoes and self.down:
             raise self.refused(f"took over from run {self.plan.undoes}: there is no state to return to", "resume")
 
     def refused(self, reason: str, command: str) -> RefusedError:
@@ -271,12 +271,12 @@ def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dic
     return updated
 
 
-def describe_undo_loss(kind: str, target: UndoTarget) -> tuple[str, ...]:
-    """Describe what the cluster or the operator loses through an undo. ``kind`` is the name of the undo command."""
+def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
+    """Describe what the cluster or the operator loses through an undo."""
     run, restored = target.plan.run, target.plan.restored
-    if kind == "finish" and target.plan.kind == "join":
+    if kind is PlanKind.FINISH and target.plan.kind is PlanKind.JOIN:
         return ("the data of the failed member; the member that replaced it is proven first",)
-    if kind == "finish":
+    if kind is PlanKind.FINISH:
         names = join_names(
             [
                 name
@@ -288,7 +288,7 @@ def describe_undo_loss(kind: str, target: UndoTarget) -> tuple[str, ...]:
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the rollback: without the deleted data, run {run} can no longer be rolled back", *others)
-    if kind != "rollback" or restored is None:
+    if kind is not PlanKind.ROLLBACK or restored is None:
         return ()
     newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
     since = f": {newest - restored.revision} revisions" if newest > restored.revision else ""
@@ -319,15 +319,15 @@ def _revision_warning(target: UndoTarget, newest: int) -> str:
     return f"{back}: {restarts}; restart whatever else watches the cluster, or it misses changes"
 
 
-def estimate_undo(kind: str, target: UndoTarget) -> Estimate:
+def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
     """Estimate the duration of an undo.
 
     An undo uploads and copies nothing. But if the restore has copied the old data, a rollback reads that data to verify
     it.
     """
-    if kind == "rollback" and target.plan.snapshot:
+    if kind is PlanKind.ROLLBACK and target.plan.snapshot:
         restore = estimate_restore(target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy)
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
         return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s)
-    outage_s = RESTART_S if kind == "abort" and target.holds else 0
+    outage_s = RESTART_S if kind is PlanKind.ABORT and target.holds else 0
     return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + RESTART_S)

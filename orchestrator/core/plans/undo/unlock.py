@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from orchestrator.core.model.plan import Phase, Step
+from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.undo.abort import unstage_steps
@@ -25,7 +25,9 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     if the run is of any other kind and has started to stop services.
     """
     target.refuse_if_it_took_over()
-    if target.plan.kind != "join" and (target.has_phase_started(PhaseName.STOP) or target.holds or target.down):
+    if target.plan.kind is not PlanKind.JOIN and (
+        target.has_phase_started(PhaseName.STOP) or target.holds or target.down
+    ):
         raise target.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
     claimed = tuple(master for master in target.masters if master.name in target.claims)
     if not claimed:
@@ -37,9 +39,9 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
 def _cleanup_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
     """Yield the steps that delete the files which the run has copied to the host. A snapshot contains every Secret."""
     match target.plan.kind:
-        case "restore":
+        case PlanKind.RESTORE:
             yield from unstage_steps(target, master)
-        case "join":
+        case PlanKind.JOIN:
             yield from _join_cleanup_steps(target, master)
 
 

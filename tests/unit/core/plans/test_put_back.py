@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.backups.catalog import FileFingerprint
-from orchestrator.core.model.plan import Estimate, Plan, Push
+from orchestrator.core.model.plan import Estimate, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
 from orchestrator.core.plans.summary import binding_facts
@@ -31,7 +31,7 @@ def plan(*hosts: str, quorum: bool = False) -> Plan:
     }
     phases = PutBackPlanner(inventory, dict.fromkeys(hosts, FILE_SET), RUN, LAPTOP).phases()
     return Plan(
-        kind="put-back",
+        kind=PlanKind.PUT_BACK,
         run=RUN,
         made_at_utc=MADE_AT_UTC,
         tool_version="0.1.0",

@@ -91,8 +91,8 @@ def step_values(phase: Phase, name: str) -> dict[str, dict[str, str | tuple[str,
         ("finish", finish.plan_finish(undo_target("release.claim", released=True, paths=(("/old", 1),), quorum=True))),
     ],
 )
-def test_undo_is_complete_when_every_master_is_released(kind: PlanKind, phases: tuple[Phase, ...]) -> None:
-    undo = plan().model_copy(update={"kind": kind, "phases": phases, "undoes": RUN, "snapshot": None})
+def test_undo_is_complete_when_every_master_is_released(kind: str, phases: tuple[Phase, ...]) -> None:
+    undo = plan().model_copy(update={"kind": PlanKind(kind), "phases": phases, "undoes": RUN, "snapshot": None})
     done = {
         host: [
             ActionRecord(step.name, 1, ActionState.ENDED, 0)
@@ -224,7 +224,8 @@ def test_rollback_restarts_all_containers_because_it_cannot_bump(policy: Restart
     assert isinstance(probe.looks[0].call, Script)
     assert probe.looks[0].call.values["how"] == how
     assert any(
-        "without a bump: this run restarts every container" in text for text in describe_undo_loss("rollback", target)
+        "without a bump: this run restarts every container" in text
+        for text in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 
 
@@ -241,7 +242,7 @@ def test_master_without_old_data_waits_for_quorum_of_others() -> None:
     assert {query.host for query in api.barrier.looks} == {"master-1", "master-3"}
     assert any(
         "master-2" in text and "rejoins only with `orchestrator join`" in text
-        for text in describe_undo_loss("rollback", target)
+        for text in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 
 
@@ -338,7 +339,7 @@ def interrupted_join(distro: Distro, **etcd: str) -> UndoTarget:
         if facts.member.config
     }
     phases = JoinPlanner(target.inventory, facts_by_host, distro, RUN, LAPTOP, "master-2").phases()
-    join_plan = target.plan.model_copy(update={"kind": "join", "phases": phases})
+    join_plan = target.plan.model_copy(update={"kind": PlanKind.JOIN, "phases": phases})
     return replace(
         target, plan=join_plan, facts_by_host=facts_by_host, distro=distro, claims=dict.fromkeys(MASTERS, CLAIM)
     )
@@ -438,14 +439,16 @@ def without(target: UndoTarget, *hosts: str, **changes: object) -> UndoTarget:
 def test_rollback_needs_quorum_of_old_data_among_remaining_masters() -> None:
     target = without(undo_target(*STARTED), "master-2", members_on_disk=())
     assert "master-2" not in {step.host for phase in rollback.plan_rollback(target) for step in phase.steps}
-    assert describe_undo_loss("rollback", target)[-1].startswith("master-2 is left out: never start it on its old disk")
+    assert describe_undo_loss(PlanKind.ROLLBACK, target)[-1].startswith(
+        "master-2 is left out: never start it on its old disk"
+    )
     with pytest.raises(RefusedError, match="no old data on master-1, master-2: the other masters are not a quorum"):
         rollback.plan_rollback(
             without(undo_target(*STARTED, kept={"master-1": "none"}), "master-2", members_on_disk=())
         )
 
 
-@pytest.mark.parametrize("kind", ["abort", "rollback"])
+@pytest.mark.parametrize("kind", [PlanKind.ABORT, PlanKind.ROLLBACK])
 def test_undo_on_minority_does_not_wait_for_quorum(kind: PlanKind) -> None:
     target = without(
         undo_target(*(STARTED if kind == "rollback" else STARTED[:-1])), "master-2", "master-3", members_on_disk=()
@@ -491,10 +494,10 @@ def test_finish_is_refused_until_left_out_master_rejoins() -> None:
 def test_undo_estimates() -> None:
     target = undo_target(*STARTED)
     restore = plan().estimate
-    assert estimate_undo("rollback", target).upload_bytes == 0
-    assert restore.outage_s <= estimate_undo("rollback", target).total_s < restore.total_s
-    assert estimate_undo("abort", replace(target, holds={"master-1": RUN})).outage_s > 0
-    assert estimate_undo("unlock", target).outage_s == 0
+    assert estimate_undo(PlanKind.ROLLBACK, target).upload_bytes == 0
+    assert restore.outage_s <= estimate_undo(PlanKind.ROLLBACK, target).total_s < restore.total_s
+    assert estimate_undo(PlanKind.ABORT, replace(target, holds={"master-1": RUN})).outage_s > 0
+    assert estimate_undo(PlanKind.UNLOCK, target).outage_s == 0
 
 
 # --- Agreement between members --------------------------------------------------------------------------

@@ -10,7 +10,7 @@ import pytest
 from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.runs.served import api_error
 from orchestrator.core.model.cost import Cost, ResourceCount
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.proof.api_check import ApiCheckResult, judge_api_servers, may_be_transient
@@ -159,9 +159,9 @@ def test_every_api_server_is_queried_for_snapshot_resources() -> None:
 
 
 def test_rollback_counts_nothing_and_worker_restart_queries_nothing() -> None:
-    run_plan = plan().model_copy(update={"kind": "rollback"})
+    run_plan = plan().model_copy(update={"kind": PlanKind.ROLLBACK})
     assert {query.values["resources"] for query in api_server_queries(run_plan).values()} == {()}
-    assert api_server_queries(plan().model_copy(update={"kind": "workers"})) == {}
+    assert api_server_queries(plan().model_copy(update={"kind": PlanKind.WORKERS})) == {}
 
 
 @pytest.mark.parametrize(

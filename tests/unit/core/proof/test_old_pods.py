@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.runs.served import old_pods_error
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.old_pods import ContainerAges, find_old_pods, pod_age_queries, read_ages
 from orchestrator.core.report.json_output import result_json
@@ -40,8 +40,8 @@ def test_hosts_are_queried_only_without_revision_bump() -> None:
     assert list(pod_age_queries(plan)) == ["master-1", "master-2", "master-3", "worker-1", "worker-2"]
     bumped = plan.model_copy(update={"bump": Bump(amount=1, revision=2, hash_kv=3)})
     assert pod_age_queries(bumped) == {}
-    assert pod_age_queries(plan.model_copy(update={"kind": "rollback"})) != {}
-    assert pod_age_queries(plan.model_copy(update={"kind": "workers"})) == {}
+    assert pod_age_queries(plan.model_copy(update={"kind": PlanKind.ROLLBACK})) != {}
+    assert pod_age_queries(plan.model_copy(update={"kind": PlanKind.WORKERS})) == {}
 
 
 def test_report_lists_old_pods_and_restart_command(printed: Printed) -> None:

@@ -14,7 +14,7 @@ from orchestrator.adapters.screen.reporters import make_console
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.model.plan import Judge, Plan, Reboot
+from orchestrator.core.model.plan import Judge, Plan, PlanKind, Reboot
 from orchestrator.core.plans.workers import WorkerRestartPlanner
 from orchestrator.core.report.plan import NO_RETURN_LABEL
 from orchestrator.core.text import shell_line
@@ -84,7 +84,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
     estimate = full_plan.estimate.model_copy(update={"upload_bytes": 0, "kept_bytes": 0, "outage_s": 0})
     plan = full_plan.model_copy(
         update={
-            "kind": "workers",
+            "kind": PlanKind.WORKERS,
             "inventory": cluster,
             "snapshot": None,
             "lost": (),

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState
+from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import describe_outcome, kept_data_lines, run_rows, runs_json
 from orchestrator.core.runs.markers import parse_action_records
@@ -38,7 +39,11 @@ def test_rollback_of_superseded_restore_names_later_runs() -> None:
 
 def test_rolled_back_restore_supersedes_nothing() -> None:
     *_, old = past_runs(
-        (observed_run("r3", kind="rollback", undoes="r2"), observed_run("r2", undone_by="r3"), observed_run("r1"))
+        (
+            observed_run("r3", kind=PlanKind.ROLLBACK, undoes="r2"),
+            observed_run("r2", undone_by="r3"),
+            observed_run("r1"),
+        )
     )
     assert (old.superseded_by, old.commands) == ((), ("rollback", "finish"))
 
@@ -55,13 +60,13 @@ def test_run_stays_complete_after_masters_are_replaced() -> None:
 
 
 def test_finished_run_offers_no_commands() -> None:
-    _, restore = past_runs((observed_run("r2", kind="finish", undoes="r1"), observed_run("r1")))
+    _, restore = past_runs((observed_run("r2", kind=PlanKind.FINISH, undoes="r1"), observed_run("r1")))
     assert (restore.commands, describe_outcome(restore)) == ((), "complete, finished by r2")
 
 
 def test_undone_run_offers_no_commands() -> None:
     rollback, restore = past_runs(
-        (observed_run("r2", kind="rollback", undoes="r1"), observed_run("r1", undone_by="r2"))
+        (observed_run("r2", kind=PlanKind.ROLLBACK, undoes="r1"), observed_run("r1", undone_by="r2"))
     )
     assert (restore.commands, describe_outcome(restore)) == ((), "undone by r2")
     assert rollback.commands == ("finish",)
@@ -71,7 +76,7 @@ def test_finish_includes_earlier_undos_but_not_restores_that_can_be_rolled_back(
     runs = past_runs(
         (
             observed_run("r4"),
-            observed_run("r3", kind="rollback", undoes="r2"),
+            observed_run("r3", kind=PlanKind.ROLLBACK, undoes="r2"),
             observed_run("r2", undone_by="r3"),
             observed_run("r1"),
         )
