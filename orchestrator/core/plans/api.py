@@ -15,7 +15,7 @@ from orchestrator.core.hosts.queries import api_values
 from orchestrator.core.model.plan import Probe, Query, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.plans.master import ApiHost, Master
+from orchestrator.core.plans.master import Machine, Master
 from orchestrator.core.plans.steps import call_step, query_script, script_step, step_dir
 from orchestrator.core.proof.api_queries import API_READY_SCRIPT
 
@@ -33,14 +33,14 @@ class ApiStartPlanner:
     run: str
     stopped_by: str = ""
 
-    def steps(self, machine: Master | ApiHost, *, wait_for_ready: bool = True) -> Iterable[Step]:
+    def steps(self, machine: Machine, *, wait_for_ready: bool = True) -> Iterable[Step]:
         """Yield the steps that start the API server and the controllers, unless those start together with etcd.
 
         On a host without etcd, the first step lifts the hold that has kept the host's units from starting. With
         ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
         """
         host, facts, stopped_by = machine.host, machine.facts, self.stopped_by or self.run
-        if isinstance(machine, ApiHost):
+        if not isinstance(machine, Master):
             yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.stopped_by}, rerunnable=True)
         if start_api := self.distro.start_api(host, facts, stopped_by):
             yield call_step(StepName.API_START, machine, "start the API server", start_api)
@@ -50,7 +50,7 @@ class ApiStartPlanner:
         if controllers:
             yield call_step(StepName.API_CONTROLLERS, machine, "start controller-manager and scheduler", controllers)
 
-    def barrier(self, machines: Iterable[Master | ApiHost]) -> Probe | None:
+    def barrier(self, machines: Iterable[Machine]) -> Probe | None:
         """Return the probe that waits until the API servers are ready and the controllers run.
 
         Return None if none of the hosts has an API server.
@@ -58,12 +58,12 @@ class ApiStartPlanner:
         queries = tuple(self._ready_query(machine) for machine in machines if machine.facts.api.is_installed)
         return Probe(looks=queries, wait_s=timeouts.READY_WAIT_S) if queries else None
 
-    def start_step_dir(self, machine: Master | ApiHost) -> str:
+    def start_step_dir(self, machine: Machine) -> str:
         """Return the directory in which the host records the step that allows its API server to start again."""
         starts_separately = self.distro.start_api(machine.host, machine.facts, self.run)
         return step_dir(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
 
-    def _wait_step(self, machine: Master | ApiHost) -> Step:
+    def _wait_step(self, machine: Machine) -> Step:
         seconds = timeouts.CONTROLLERS_WAIT_S
         return script_step(
             StepName.API_WAIT,
@@ -74,7 +74,7 @@ class ApiStartPlanner:
             rerunnable=True,
         )
 
-    def _ready_query(self, machine: Master | ApiHost) -> Query:
+    def _ready_query(self, machine: Machine) -> Query:
         """Return a single query for the API server and the controllers, so that it fits into the steps' SSH call."""
         controllers = self.distro.controllers(machine.host, machine.facts)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}

@@ -9,7 +9,6 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Protocol
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -17,24 +16,14 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class Master:
-    """A control plane host with an etcd member.
-
-    Attributes:
-        host: The host's entry in the inventory.
-        facts: What the host has reported about itself.
-        etcd: The configuration of its etcd member.
-        run: The id of the run whose paths the properties return.
-    """
+class RunHost:
+    """A host in one run. `put-back` knows no more about its hosts, which may have no configuration yet."""
 
     host: Host
-    facts: HostFacts
-    etcd: EtcdConfig
     run: str
 
     @property
     def name(self) -> str:
-        """The host's name in the inventory."""
         return self.host.name
 
     @property
@@ -44,8 +33,28 @@ class Master:
 
     @property
     def run_dir(self) -> str:
-        """The run's directory on this host."""
         return f"{self.state}/{self.run}"
+
+    @property
+    def unpack_dir(self) -> str:
+        """The directory into which `put-back` unpacks a backup's archive."""
+        return f"{self.run_dir}/files"
+
+    @property
+    def archive_path(self) -> str:
+        return f"{self.unpack_dir}.tar"
+
+
+@dataclass(frozen=True, slots=True)
+class Machine(RunHost):
+    """A host that a run stops and starts: a master, or a host with an API server and no etcd member."""
+
+    facts: HostFacts
+
+
+@dataclass(frozen=True, slots=True)
+class Master(Machine):
+    etcd: EtcdConfig
 
     @property
     def snapshot_path(self) -> str:
@@ -120,78 +129,9 @@ class Master:
         return (peer.ca, peer.cert, peer.key, client.ca, client.cert, client.key)
 
 
-@dataclass(frozen=True, slots=True)
-class ApiHost:
-    """A host with an API server and without an etcd member. A run stops and starts it together with the masters."""
-
-    host: Host
-    facts: HostFacts
-
-    @property
-    def name(self) -> str:
-        """The host's name in the inventory."""
-        return self.host.name
-
-    @property
-    def state(self) -> str:
-        """The directory in which this tool stores its state on the host."""
-        return self.host.paths.state
-
-
-@dataclass(frozen=True, slots=True)
-class BareHost:
-    """A host to which `put-back` writes files from a backup archive.
-
-    The host may have no configuration for etcd or the API server yet.
-    """
-
-    host: Host
-    run: str
-
-    @property
-    def name(self) -> str:
-        """The host's name in the inventory."""
-        return self.host.name
-
-    @property
-    def state(self) -> str:
-        """The directory in which this tool stores its state on the host."""
-        return self.host.paths.state
-
-    @property
-    def unpack_dir(self) -> str:
-        """The directory into which the archive is unpacked."""
-        return f"{self.state}/{self.run}/files"
-
-    @property
-    def archive_path(self) -> str:
-        """The path of the archive on the host."""
-        return f"{self.unpack_dir}.tar"
-
-
-class NamedHost(Protocol):
-    """Any host of a plan."""
-
-    @property
-    def name(self) -> str:
-        """The host's name in the inventory."""
-
-
-class ClaimableHost(NamedHost, Protocol):
-    """A host that a run can claim, which reserves the host and locks out other runs."""
-
-    @property
-    def state(self) -> str:
-        """The directory in which this tool stores its state on the host."""
-
-    @property
-    def run(self) -> str:
-        """The id of the run that claims the host."""
-
-
-def build_api_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
+def build_api_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Machine, ...]:
     """Return the hosts that run an API server but no etcd member. Most clusters have none."""
-    return tuple(ApiHost(host, facts_by_host[host.name]) for host in inventory.api_hosts)
+    return tuple(Machine(host, run, facts_by_host[host.name]) for host in inventory.api_hosts)
 
 
 def build_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
@@ -203,5 +143,5 @@ def build_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], 
     for host in inventory.masters:
         etcd = facts_by_host[host.name].member.config
         assert etcd is not None
-        masters.append(Master(host, facts_by_host[host.name], etcd, run))
+        masters.append(Master(host, run, facts_by_host[host.name], etcd))
     return tuple(masters)

@@ -17,7 +17,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Order, Phase, Push, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import BareHost
+from orchestrator.core.plans.master import RunHost
 from orchestrator.core.plans.steps import claim_phase, claim_query, probe_all, probe_one, query_script, script_step
 from orchestrator.core.text import pluralize
 
@@ -76,7 +76,7 @@ class PutBackPlanner:
             _release_phase(hosts, self.run),
         )
 
-    def _stage_steps(self, host: BareHost) -> Iterable[Step]:
+    def _stage_steps(self, host: RunHost) -> Iterable[Step]:
         archive = self.changes[host.name].archive
         push = Push(path=host.archive_path, sha256=archive.sha256, size_bytes=archive.size_bytes)
         done = probe_one(host, _unpacked_query(host))  # a resuming laptop may lack the archive, or the key to it
@@ -92,7 +92,7 @@ class PutBackPlanner:
         title = "unpack them in the run's directory"
         yield script_step(StepName.STAGE_UNPACK, host, title, values, done_if=done, rerunnable=True)
 
-    def _write_step(self, host: BareHost) -> Step:
+    def _write_step(self, host: RunHost) -> Step:
         change = self.changes[host.name]
         return script_step(
             StepName.COMMIT_FILES,
@@ -109,7 +109,7 @@ class PutBackPlanner:
             undo="put the old files back",
         )
 
-    def _in_place_query(self, host: BareHost) -> Script:
+    def _in_place_query(self, host: RunHost) -> Script:
         values: ScriptValues = {"from": host.unpack_dir, "paths": self.changes[host.name].paths}
         return query_script("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
 
@@ -162,7 +162,7 @@ class PutBackUndoPlanner:
         phase = Phase(name=PhaseName.RELEASE, title=title, steps=(*steps, *release), destructive=True)
         return (self._claim_phase(hosts, takes_over=False), phase)
 
-    def _claim_phase(self, hosts: Iterable[BareHost], *, takes_over: bool) -> Phase:
+    def _claim_phase(self, hosts: Iterable[RunHost], *, takes_over: bool) -> Phase:
         masters = sorted(_only_masters(hosts), key=lambda host: host.name)
         values = {"laptop": self.laptop, "undone": self.undone if takes_over else ""}
         steps = (script_step(StepName.CLAIM_TAKE, host, "claim the host", values, rerunnable=True) for host in masters)
@@ -170,31 +170,31 @@ class PutBackUndoPlanner:
         title = f"take over the hosts from run {self.undone}" if takes_over else "claim the hosts"
         return Phase(name=PhaseName.CLAIM, title=title, steps=tuple(steps), order=Order.SEQUENCE, barrier=barrier)
 
-    def _undone_query(self, host: BareHost) -> Script:
+    def _undone_query(self, host: RunHost) -> Script:
         values = {"state": host.state, "undone": self.undone}
         return query_script("commit/is_old_files.sh", values, "every old file is back in its place")
 
 
-def build_bare_hosts(inventory: Inventory, run: str) -> tuple[BareHost, ...]:
+def build_bare_hosts(inventory: Inventory, run: str) -> tuple[RunHost, ...]:
     """Return the hosts that can have files in an archive: the masters, and the hosts with only an API server."""
-    return tuple(BareHost(host, run) for host in inventory.hosts_to_stop)
+    return tuple(RunHost(host, run) for host in inventory.hosts_to_stop)
 
 
-def _only_masters(hosts: Iterable[BareHost]) -> tuple[BareHost, ...]:
+def _only_masters(hosts: Iterable[RunHost]) -> tuple[RunHost, ...]:
     return tuple(host for host in hosts if host.host.role is Role.MASTER)
 
 
-def _unpacked_query(host: BareHost) -> Script:
+def _unpacked_query(host: RunHost) -> Script:
     return query_script("stage/is_unpacked.sh", {"folder": host.unpack_dir}, "its files are in the run's directory")
 
 
 def _release_phase(
-    hosts: Iterable[BareHost], staging_run: str, release_name: StepName = StepName.RELEASE_CLAIM
+    hosts: Iterable[RunHost], staging_run: str, release_name: StepName = StepName.RELEASE_CLAIM
 ) -> Phase:
     """Return the phase that deletes the staged files, which contain private keys, and releases the masters."""
     steps = []
     for host in hosts:
-        staged = BareHost(host.host, staging_run)
+        staged = RunHost(host.host, staging_run)
         values: ScriptValues = {
             "undone": staging_run,
             "paths": (staged.archive_path, staged.unpack_dir, f"{staged.unpack_dir}.part"),

@@ -27,7 +27,7 @@ from orchestrator.core.plans.aided import AidedStrategy
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.late import mark_quorum_phases
 from orchestrator.core.plans.manual import ManualStrategy
-from orchestrator.core.plans.master import ApiHost, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.resolve import resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.core.plans.services import (
@@ -145,12 +145,12 @@ class RestorePlanner:
         return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
-    def api_hosts(self) -> tuple[ApiHost, ...]:
+    def api_hosts(self) -> tuple[Machine, ...]:
         """The hosts that run an API server but no etcd member."""
-        return build_api_hosts(self.inventory, self.facts_by_host)
+        return build_api_hosts(self.inventory, self.facts_by_host, self.run)
 
     @property
-    def machines(self) -> tuple[Master | ApiHost, ...]:
+    def machines(self) -> tuple[Machine, ...]:
         """The masters and the API hosts, which are all hosts whose services this plan stops."""
         return (*self.masters, *self.api_hosts)
 
@@ -257,7 +257,7 @@ class RestorePlanner:
         )
         yield from self.strategy.steps_after_proof(master)
 
-    def _still_quiet_query(self, machine: Master | ApiHost) -> Script:
+    def _still_quiet_query(self, machine: Machine) -> Script:
         """Return the query that checks that no old API server is running. One would connect to the restored etcd."""
         return self.services.quiet_query(
             machine, start_step_dir=ApiStartPlanner(self.distro, self.run).start_step_dir(machine)

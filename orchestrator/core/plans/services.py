@@ -21,7 +21,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Order, Probe, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
-from orchestrator.core.plans.master import ApiHost, Master
+from orchestrator.core.plans.master import Machine, Master
 from orchestrator.core.plans.steps import (
     call_step,
     merge_probes,
@@ -61,7 +61,7 @@ class ServicePlanner:
 
     # --- the stop phase: etcd's clients, while etcd still runs ------------------------------------------
 
-    def stop_steps(self, machine: Master | ApiHost) -> Iterable[Step]:
+    def stop_steps(self, machine: Machine) -> Iterable[Step]:
         """Yield the steps that set the hold and stop the API server, controller-manager and scheduler."""
         yield script_step(
             StepName.STOP_HOLD,
@@ -89,7 +89,7 @@ class ServicePlanner:
             done_if=probe_one(machine, self.quiet_query(machine)),
         )
 
-    def quiet_query(self, machine: Master | ApiHost, start_step_dir: str = "") -> Script:
+    def quiet_query(self, machine: Machine, start_step_dir: str = "") -> Script:
         """Return the query that checks that no API server, controller-manager or scheduler is running on the host.
 
         ``start_step_dir`` is the directory in which the host records the step that allows these processes to run again.
@@ -99,13 +99,13 @@ class ServicePlanner:
         question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
         return query_script("stop/is_quiet.sh", values, question)
 
-    def all_quiet_probe(self, machines: Iterable[Master | ApiHost]) -> Probe:
+    def all_quiet_probe(self, machines: Iterable[Machine]) -> Probe:
         """Return the probe that waits until the API servers and controllers have exited on all hosts."""
         return probe_all(machines, self.quiet_query, wait_s=timeouts.STOPPED_WAIT_S)
 
     # --- the down phase: etcd and the remaining units ---------------------------------------------------
 
-    def down_steps(self, machine: Master | ApiHost, *, together: bool = False) -> Iterable[Step]:
+    def down_steps(self, machine: Machine, *, together: bool = False) -> Iterable[Step]:
         """Yield the steps that stop etcd, and the units that must stop together with etcd or after etcd.
 
         ``together`` means that the other members are stopped at the same time.
@@ -137,7 +137,7 @@ class ServicePlanner:
         values = {"member": master.etcd.member_path, **self._supervised_data(master)}
         return self._kill_step(StepName.DOWN_PROCESSES, master, title, values, grace_s, stopping_unit)
 
-    def _supervised_data(self, machine: Master | ApiHost) -> dict[str, str]:
+    def _supervised_data(self, machine: Machine) -> dict[str, str]:
         """Return the script value `data`, the data directory, on a master with an agent, and no value elsewhere.
 
         A distribution with an agent runs a script of its own in etcd's container. That script works on the data
@@ -145,7 +145,7 @@ class ServicePlanner:
         """
         return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 
-    def down_query(self, machine: Master | ApiHost) -> Script:
+    def down_query(self, machine: Machine) -> Script:
         """Return the query that checks that the control plane is down, and that nothing uses etcd's data or ports."""
         etcd = machine.etcd if isinstance(machine, Master) else None
         member = etcd.member_path if etcd else ""
@@ -157,11 +157,11 @@ class ServicePlanner:
         question = "nothing of the control plane is alive, and nothing uses etcd's data"
         return query_script("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
 
-    def all_down_probe(self, machines: Iterable[Master | ApiHost]) -> Probe:
+    def all_down_probe(self, machines: Iterable[Machine]) -> Probe:
         """Return the probe that waits until the control plane is down on all hosts."""
         return probe_all(machines, self.down_query, wait_s=timeouts.STOPPED_WAIT_S)
 
-    def still_down_probe(self, machines: Iterable[Master | ApiHost], *others: Probe) -> Probe:
+    def still_down_probe(self, machines: Iterable[Machine], *others: Probe) -> Probe:
         """Return the probe that checks that all hosts have stayed down for a while since the end of the down phase.
 
         The queries of the ``others`` probes are included in the result.
@@ -172,14 +172,14 @@ class ServicePlanner:
 
     # --- shared by both phases --------------------------------------------------------------------------
 
-    def _move_manifests_step(self, name: StepName, machine: Master | ApiHost, title: str, action: Script) -> Step:
+    def _move_manifests_step(self, name: StepName, machine: Machine, title: str, action: Script) -> Step:
         step = call_step(name, machine, title, action)
         return step.model_copy(update={"undo": "move them back"})
 
     @staticmethod
     def _kill_step(
         name: StepName,
-        machine: Master | ApiHost,
+        machine: Machine,
         title: str,
         values: ScriptValues,
         seconds: int,
@@ -197,9 +197,7 @@ class ServicePlanner:
             **probes,
         )
 
-    def _unit_steps(
-        self, name: StepName, machine: Master | ApiHost, groups: Iterable[tuple[str, ...]]
-    ) -> Iterable[Step]:
+    def _unit_steps(self, name: StepName, machine: Machine, groups: Iterable[tuple[str, ...]]) -> Iterable[Step]:
         present = self.installed_units(machine)
         # systemd would wait 90 s for a hanging process. Do not block if the next step kills that process sooner.
         kill_follows = name is StepName.STOP_UNIT and not self.distro.pod_supervisor_unit(machine.host)
@@ -218,14 +216,14 @@ class ServicePlanner:
                     undo="start them again",
                 )
 
-    def installed_units(self, machine: Master | ApiHost) -> tuple[str, ...]:
+    def installed_units(self, machine: Machine) -> tuple[str, ...]:
         """Return those of the host's ``managed_units`` that are installed there."""
         states = machine.facts.machine.units
         return tuple(
             unit for unit in managed_units(self.distro, machine.host) if states.get(unit, "not-found") != "not-found"
         )
 
-    def _socket_pattern(self, machine: Master | ApiHost, etcd: EtcdConfig | None = None) -> str:
+    def _socket_pattern(self, machine: Machine, etcd: EtcdConfig | None = None) -> str:
         """Return the pattern that matches the sockets of the API server, the controllers and, if given, etcd."""
         host, facts = machine.host, machine.facts
         own_addresses = frozenset(("127.0.0.1", peer_address(host, facts)))
@@ -238,7 +236,7 @@ class ServicePlanner:
             )
         return "|".join(filter(None, patterns))
 
-    def held_query(self, machine: Master | ApiHost) -> Script:
+    def held_query(self, machine: Machine) -> Script:
         """Return the query that checks that the hold is in place for every unit."""
         values: ScriptValues = {
             "state": machine.state,
@@ -248,7 +246,7 @@ class ServicePlanner:
         }
         return query_script("stop/is_held.sh", values, "every unit is held down")
 
-    def unhold_steps(self, machine: Master | ApiHost) -> Iterable[Step]:
+    def unhold_steps(self, machine: Machine) -> Iterable[Step]:
         """Yield the step that removes the hold's systemd drop-ins."""
         values: ScriptValues = {"folder": machine.host.paths.units, "units": self.installed_units(machine)}
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
@@ -308,7 +306,7 @@ def leader_wait_step(master: Master) -> Step:
     return script_step(StepName.DOWN_LAST, master, title, values, rerunnable=True)
 
 
-def release_order(api_hosts: Sequence[ApiHost]) -> Order:
+def release_order(api_hosts: Sequence[Machine]) -> Order:
     """Return the order of the steps in the release phase.
 
     A run counts as unfinished as long as a master has the run's claim, the file that reserves the master. API hosts,

@@ -17,15 +17,15 @@ from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import ApiHost, ClaimableHost, Master, NamedHost
+from orchestrator.core.plans.master import Machine, Master, RunHost
 from orchestrator.core.runs.phases import PHASES
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-Target = TypeVar("Target", bound=NamedHost)
+Target = TypeVar("Target", bound=RunHost)
 """Any type of host on which a query can run."""
 
 
-def claim_phase(masters: Iterable[ClaimableHost], laptop: str) -> Phase:
+def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
     """Return the phase that claims the masters: it writes a file on each master that locks out other runs.
 
     ``laptop`` is the name of the operator's machine. Every laptop claims the masters in the same order, so if two
@@ -47,13 +47,13 @@ def claim_phase(masters: Iterable[ClaimableHost], laptop: str) -> Phase:
     return make_phase(PhaseName.CLAIM, steps, order=Order.SEQUENCE, barrier=probe_all(ordered, claim_query))
 
 
-def claim_query(master: ClaimableHost) -> Script:
+def claim_query(master: RunHost) -> Script:
     """Return the query that checks that the run has the claim on this master."""
     values = {"state": master.state, "run": master.run}
     return query_script("claim/is_ours.sh", values, "this run holds the host")
 
 
-def release_step(master: NamedHost) -> Step:
+def release_step(master: RunHost) -> Step:
     """Return the step that releases a host for the next run."""
     return script_step(StepName.RELEASE_CLAIM, master, "release the host", rerunnable=True)
 
@@ -130,7 +130,7 @@ def step_script(step: str) -> str:
     return f"{phase}/{verb}.sh"
 
 
-def step_dir(master: Master | ApiHost, run: str, step: str) -> str:
+def step_dir(master: Machine, run: str, step: str) -> str:
     """Return the directory in which a host records a step's start and result, with one subdirectory per attempt.
 
     An attempt is one invocation of this tool that works on the run.
@@ -138,7 +138,7 @@ def step_dir(master: Master | ApiHost, run: str, step: str) -> str:
     return f"{master.state}/{run}/steps/{step}"
 
 
-def probe_one(master: NamedHost, call: Call, *, wait_s: float = 0.0) -> Probe:
+def probe_one(master: RunHost, call: Call, *, wait_s: float = 0.0) -> Probe:
     """Return a probe with a single query on one host."""
     return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
@@ -177,7 +177,7 @@ def _equal_data_query(master: Master, hash_at: str) -> Script:
 
 def script_step(
     name: str,
-    master: NamedHost,
+    master: RunHost,
     title: str,
     values: ScriptValues | None = None,
     *,
@@ -200,7 +200,7 @@ def script_step(
     )
 
 
-def call_step(name: str, master: Master | ApiHost, title: str, action: Exec | Script) -> Step:
+def call_step(name: str, master: Machine, title: str, action: Exec | Script) -> Step:
     """Return a step that runs ``action`` and is safe to repeat. Its effect is checked only by a later probe.
 
     If ``action`` is a script, its file is replaced by the script named after the step.

@@ -21,7 +21,7 @@ from orchestrator.core.model.plan import Order, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
-from orchestrator.core.plans.master import ApiHost, Master
+from orchestrator.core.plans.master import Machine, Master
 from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
@@ -102,7 +102,7 @@ def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase
     """
     api = ApiStartPlanner(target.distro, target.run, _manifests_moved_by(target))
     can_serve = target.plan.had_quorum or target.has_phase_started(PhaseName.START)
-    awaited: tuple[Master | ApiHost, ...] = (*masters, *target.api_hosts) if can_serve else ()
+    awaited: tuple[Machine, ...] = (*masters, *target.api_hosts) if can_serve else ()
     steps: list[Step] = []
     for machine in target.machines:
         if isinstance(machine, Master) and machine not in masters:

@@ -18,7 +18,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, PlanKind, Probe
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
-from orchestrator.core.plans.master import ApiHost, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
 from orchestrator.core.plans.steps import equal_data_probe, query_script, step_dir
@@ -83,12 +83,12 @@ class UndoTarget:
         return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
-    def api_hosts(self) -> tuple[ApiHost, ...]:
+    def api_hosts(self) -> tuple[Machine, ...]:
         """The hosts that run an API server but no etcd member."""
-        return build_api_hosts(self.inventory, self.facts_by_host)
+        return build_api_hosts(self.inventory, self.facts_by_host, self.run)
 
     @property
-    def machines(self) -> tuple[Master | ApiHost, ...]:
+    def machines(self) -> tuple[Machine, ...]:
         """The masters and the API hosts, which are all hosts whose services a rollback stops."""
         return (*self.masters, *self.api_hosts)
 
@@ -181,7 +181,7 @@ class UndoTarget:
 
     def in_target_run(self, master: Master) -> Master:
         """Return the master with the paths of the target run instead of the paths of the undo."""
-        return Master(master.host, master.facts, master.etcd, self.plan.run)
+        return Master(master.host, self.plan.run, master.facts, master.etcd)
 
     def restore_phases(self) -> dict[PhaseName, Phase]:
         """Return the target run's restore phases from the stop phase on, replanned under the undo's run id."""
