@@ -1,7 +1,10 @@
-"""The base class of every pydantic model that is read from or written to a file."""
+"""The base classes of every pydantic model that is stored in a file, or printed with `--json`."""
+
+from __future__ import annotations
 
 import json
-from typing import Annotated, Any
+from collections.abc import Iterator
+from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, PlainSerializer
 
@@ -19,3 +22,24 @@ def canonical_json(model: BaseModel) -> str:
     """Return JSON with sorted keys and no spaces, so that equal values give identical text on every machine."""
     value: Any = model.model_dump(mode="json")
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True)
+
+
+class Document(Frozen):
+    """A JSON document that a command prints.
+
+    Each subclass has a field ``kind``, which is also the name of its schema. The number in ``format`` increases when a
+    key is renamed or changes its meaning, but not when a key is added.
+
+    Keys for seconds end in ``_s``, and keys for bytes in ``_bytes``. HashKV values, ids and hashes are strings, because
+    nobody calculates with them.
+    """
+
+    format: Literal[1] = 1
+
+
+def document_types(base: type[Document] = Document) -> Iterator[tuple[str, type[Document]]]:
+    """Yield the kind and the class of every document type that has been imported."""
+    if "kind" in base.model_fields:
+        yield str(base.model_fields["kind"].default), base
+    for subclass in base.__subclasses__():
+        yield from document_types(subclass)

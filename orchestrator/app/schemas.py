@@ -13,7 +13,6 @@ from orchestrator.core.backups import inspection  # noqa: F401 - defines documen
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
-from orchestrator.core.model.document import document_types
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import (  # noqa: F401 - they define documents
     changes,
@@ -25,6 +24,7 @@ from orchestrator.core.report import (  # noqa: F401 - they define documents
     run_report,
 )
 from orchestrator.distros import DISTROS
+from orchestrator.frozen import document_types
 
 PUBLISHED_NAMES = {
     "ApiCheckResult": "Served",

@@ -17,8 +17,8 @@ from orchestrator.errors import InterruptedRunError, NextStep, OrchestratorError
 if TYPE_CHECKING:
     from orchestrator.app.runs.execute import CompletedRun
     from orchestrator.core.model.cost import ResourceCost
-    from orchestrator.core.model.document import Document
     from orchestrator.core.model.plan import Plan
+    from orchestrator.frozen import Document
 
 
 def run_sync_command(work: Callable[[], None]) -> None:

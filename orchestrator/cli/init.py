@@ -61,7 +61,7 @@ def init(
     async def work() -> None:
         from orchestrator.adapters.screen.reporters import make_reporter
         from orchestrator.app.init.from_file import draft_from_file
-        from orchestrator.core.inventory.login import parse_login
+        from orchestrator.core.inventory.values import parse_login
 
         if out.exists():
             raise UsageError(f"{out} already exists: choose another name with -o")

@@ -19,6 +19,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any, TypeVar
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
@@ -47,7 +48,6 @@ from orchestrator.core.runs.status import missing_markers
 from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out
 from orchestrator.core.text import one_per_line
 from orchestrator.engine.actions import ActionRunner
-from orchestrator.engine.concurrency import gather_staggered
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.probes import Prober
@@ -58,6 +58,9 @@ from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
 from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter
+
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
 
 
 @dataclass(slots=True)
@@ -327,3 +330,24 @@ class Coordinator:
             )
         if self.stop.disk_error:
             raise HaltedError(f"{self.stop.disk_error}: free some space", suggest_resume(self.plan.run))
+
+
+async def gather_staggered(
+    items: Iterable[_Item], run: Callable[[_Item], Awaitable[_Result]], clock: Clock, stagger_s: float = 0.0
+) -> list[_Result]:
+    """Call ``run`` for all items concurrently, and return the results in the order of the items.
+
+    With ``stagger_s``, each call starts when the previous one has finished or that many seconds have passed, whichever
+    comes first. If the previous call fails during that wait, no more calls start. The first exception is propagated.
+    """
+    running: list[asyncio.Future[_Result]] = []
+    for item in items:
+        running.append(asyncio.ensure_future(run(item)))
+        if stagger_s:
+            pause = asyncio.ensure_future(clock.sleep(stagger_s))
+            awaited: set[asyncio.Future[Any]] = {running[-1], pause}
+            await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
+            pause.cancel()
+            if running[-1].done() and running[-1].exception():
+                break
+    return await asyncio.gather(*running)

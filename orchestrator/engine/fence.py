@@ -18,7 +18,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced_message, supersedes
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.timeouts import FENCE_QUERY_S, SETTLE_WAIT_S
-from orchestrator.engine.host_file import read_newest_attempt_name
+from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
 from orchestrator.ports import Remote
 

@@ -23,7 +23,7 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.markers import was_killed
 from orchestrator.core.timeouts import FENCE_QUERY_S
-from orchestrator.engine.host_file import read_newest_attempt_name
+from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.ports import Clock, HostReadError, Remote
 
 _NOT_RUN_EXIT_CODE = 125

@@ -1,4 +1,4 @@
-"""Query all hosts for the facts that planning needs. This changes nothing on any host."""
+"""Query the hosts for the facts that planning needs, and read their small files. This changes nothing on any host."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
 from orchestrator.errors import (
@@ -24,7 +24,8 @@ from orchestrator.errors import (
     suggest_command,
     suggest_retry,
 )
-from orchestrator.ports import Connections, WallClock
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
+from orchestrator.ports import Connections, HostReadError, Remote, WallClock
 
 STOPPED_ROLES = (Role.MASTER, Role.API)
 """The roles of the hosts on which a restore stops services. Every host with such a role must be reachable."""
@@ -190,3 +191,27 @@ def _as_failure(output: Output) -> Output:
         return output
     reason = output.stderr.decode("utf-8", "replace").strip() or f"exit {output.exit_code}"
     return Output(None, failure=Failure.UNREACHABLE, detail=f"cannot examine the host: {reason}")
+
+
+async def read_bytes(remote: Remote, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> bytes:
+    """Return the content of a file. Raises HostReadError if it is unreadable or longer than ``max_bytes``."""
+    return b"".join([chunk async for chunk in remote.read(path, max_bytes)])
+
+
+async def read_text(remote: Remote, path: str) -> str:
+    """Return the text of a file without surrounding whitespace.
+
+    Raises HostReadError if the file is unreadable, or exceeds the size or memory limit for a host's output.
+    """
+    content = await read_bytes(remote, path)
+    if estimate_parse_memory(content) > MAX_PARSE_MEMORY_BYTES:
+        raise HostReadError(f"{remote.name}: cannot read {path}: {MEMORY_LIMIT_MESSAGE}")
+    return content.decode("utf-8", "replace").strip()
+
+
+async def read_newest_attempt_name(remotes: Mapping[str, Remote], host: Host, run: str) -> str:
+    """Return the name of the newest attempt that the host has recorded for a run. Raises HostReadError.
+
+    A run is the execution of a plan, and an attempt is one process that works on it.
+    """
+    return await read_text(remotes[host.name], f"{host.paths.state}/{run}/attempt")

@@ -22,8 +22,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.distros import DISTROS
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts

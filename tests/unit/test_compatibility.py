@@ -17,7 +17,7 @@ from orchestrator.core.backups.catalog import (
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.stored_plan import parse_plan
+from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.reconcile import foreign_parts
 from orchestrator.core.report.plan import old_data_paths

@@ -29,7 +29,7 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.report import plan as render

@@ -15,7 +15,7 @@ from pathlib import Path
 from orchestrator.adapters.ssh.config import HostSettings
 from orchestrator.adapters.ssh.openssh import SshConfigResolver, default_configs
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.inventory.login import Login, parse_login
+from orchestrator.core.inventory.values import Login, parse_login
 from orchestrator.errors import UsageError, suggest_external
 
 _MAX_JUMPS = 8

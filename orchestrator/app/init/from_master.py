@@ -32,7 +32,7 @@ from orchestrator.core.inventory.draft import (
     to_valid_name,
 )
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.inventory.login import Login
+from orchestrator.core.inventory.values import Login
 from orchestrator.core.model.outcome import Failure
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution

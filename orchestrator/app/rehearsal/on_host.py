@@ -31,8 +31,7 @@ from orchestrator.core.rehearsal import api as api_rehearsal
 from orchestrator.core.rehearsal.result import WAL_RESERVE_BYTES, Rehearsal, read_rehearsal, restore_timeout_s
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.timeouts import SMALL_WRITE_S
-from orchestrator.engine.host_file import read_text
-from orchestrator.engine.observe import raise_if_unreachable
+from orchestrator.engine.observe import raise_if_unreachable, read_text
 from orchestrator.errors import LockedError, OrchestratorError, RefusedError, suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -18,7 +18,7 @@ from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.engine.host_file import read_text
+from orchestrator.engine.observe import read_text
 from orchestrator.errors import RefusedError
 from orchestrator.ports import HostReadError
 

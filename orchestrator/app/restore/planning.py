@@ -19,7 +19,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core.checks.bump import bump_amount
-from orchestrator.core.checks.machines import check_other_machines
+from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile

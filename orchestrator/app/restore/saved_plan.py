@@ -11,8 +11,7 @@ from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks.bump import stale_bump_reason
-from orchestrator.core.model.plan import MasterFacts, Plan
-from orchestrator.core.model.stored_plan import parse_plan
+from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.text import printable
 from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external

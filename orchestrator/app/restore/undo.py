@@ -31,7 +31,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
-from orchestrator.core.plans.undo import abort, finish, rollback, unlock
+from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo, with_member_paths
 from orchestrator.core.runs.past import PastRun, RunHistory, runs_finished_with
@@ -54,7 +54,7 @@ _PLANNERS: dict[PlanKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
     PlanKind.ABORT: abort.plan_abort,
     PlanKind.ROLLBACK: rollback.plan_rollback,
     PlanKind.FINISH: finish.plan_finish,
-    PlanKind.UNLOCK: unlock.plan_unlock,
+    PlanKind.UNLOCK: abort.plan_unlock,
 }
 
 

@@ -30,8 +30,7 @@ from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord
-from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.stored_plan import parse_plan
+from orchestrator.core.model.plan import Plan, parse_plan
 from orchestrator.core.plans.reconcile import (
     agreed_plan,
     credible_records,
@@ -45,8 +44,7 @@ from orchestrator.core.runs.markers import attempt_number, parse_action_records,
 from orchestrator.core.runs.past import had_plan
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import join_names, printable
-from orchestrator.engine.host_file import read_bytes
-from orchestrator.engine.observe import raise_if_unreachable
+from orchestrator.engine.observe import raise_if_unreachable, read_bytes
 from orchestrator.errors import HaltedError, LockedError, UnreachableError, UsageError, suggest_command
 from orchestrator.formats import FormatError
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_model_memory

@@ -103,7 +103,7 @@ async def examine_and_diagnose(
     """
     health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
     if any(facts.wal_archivers.strip() for facts in preflight.observation.facts_by_host.values()):
-        from orchestrator.core.checks.wal_archive import check_wal_archives  # `check` must start fast
+        from orchestrator.core.checks.backup_metadata import check_wal_archives  # `check` must start fast
 
         health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
     preflight = replace(preflight, findings=sort_findings((*preflight.findings, *health_findings)))

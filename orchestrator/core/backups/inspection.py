@@ -7,13 +7,12 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from orchestrator.core.model.document import Document
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize
 from orchestrator.etcd.details import Bump, SnapshotStats
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.verify import Trailer, Verification
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.contents import Contents
 
 Lines = tuple[tuple[str, str], ...]

@@ -8,7 +8,6 @@ turn it into a warning with `--override NAME`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.bump import check_bump, check_stale_watches
 from orchestrator.core.checks.cluster import (
@@ -20,8 +19,7 @@ from orchestrator.core.checks.cluster import (
 )
 from orchestrator.core.checks.encryption import check_encryption
 from orchestrator.core.checks.etcd import check_etcd_settings, check_etcd_versions, check_proof_possible
-from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints
-from orchestrator.core.checks.foreign_clients import check_foreign_clients
+from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints, check_foreign_clients
 from orchestrator.core.checks.health import check_live_alarms, check_split_cluster
 from orchestrator.core.checks.hosts import (
     NEEDED_TOOLS,
@@ -30,21 +28,17 @@ from orchestrator.core.checks.hosts import (
     check_required_tools,
     check_unknown_api_server,
 )
-from orchestrator.core.checks.manual import check_manual_strategy
+from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod, check_manual_strategy
 from orchestrator.core.checks.membership import check_membership
-from orchestrator.core.checks.node import check_kubelet_and_runtime
-from orchestrator.core.checks.options import AIDED_METHOD, RestoreMethod
+from orchestrator.core.checks.node import check_kubelet_and_runtime, check_start_requirements
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
-from orchestrator.core.checks.start_requirements import check_start_requirements
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
 from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_disk_space
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
-
-if TYPE_CHECKING:
-    from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 __all__ = [
     "AIDED_METHOD",

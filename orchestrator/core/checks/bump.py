@@ -11,19 +11,16 @@ restores the data, and that agent cannot bump.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.options import RestoreMethod
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import join_names
-
-if TYPE_CHECKING:
-    from orchestrator.etcd.details import Bump
-    from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.details import Bump
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 AUTO_REVISIONS = 1_000_000_000
 """The bump that etcd's documentation recommends. No cluster writes this much between a backup and its restore."""

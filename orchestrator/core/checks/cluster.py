@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from orchestrator.core.checks.options import RestoreMethod
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_loopback, needs_resolving, peer_address, peer_addresses, url_host
 from orchestrator.core.inventory.inventory import Host, Inventory

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
+from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.api_groups import api_resource
-
-if TYPE_CHECKING:
-    from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostFacts]) -> Iterator[Finding]:

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import format_version, minor_version, newest_version, split_version, startup_refusal
-
-if TYPE_CHECKING:
-    from orchestrator.etcd.snapshot import SnapshotFacts
 
 GIB = 1 << 30
 

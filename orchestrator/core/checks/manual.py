@@ -1,4 +1,4 @@
-"""Checks for the manual strategy, in which this program restores the data with etcd's own tool.
+"""The choice of a strategy, and the checks for `manual`, in which this program restores the data with etcd's own tool.
 
 In the other strategy, `aided`, the distribution's agent restores the data.
 """
@@ -6,12 +6,36 @@ In the other strategy, `aided`, the distribution's agent restores the data.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
-from orchestrator.core.checks.options import RestoreMethod
-from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool, can_restore
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool, can_restore
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.model.plan import StrategyName
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreMethod:
+    """The options that determine how a restore is carried out.
+
+    Attributes:
+        strategy: `aided` if the distribution's agent restores the data, or `manual` if this program restores
+            it with etcd's own tool.
+        brings_tool: Whether the checks ignore the restore tools on the masters, either because the operator supplies
+            ``tool`` or because nothing is restored.
+        tool: The restore tool that the operator supplies, if any.
+        takes_over: The id of the unfinished run (a restore or a similar operation) that this restore replaces, if any.
+    """
+
+    strategy: StrategyName = "aided"
+    brings_tool: bool = False
+    tool: RestoreTool | None = None
+    takes_over: str = ""
+
+
+AIDED_METHOD = RestoreMethod()
+"""The default options: the distribution's agent restores the data."""
 
 
 def check_manual_strategy(

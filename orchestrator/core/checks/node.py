@@ -1,12 +1,15 @@
-"""Checks of a host's kubelet and container runtime."""
+"""Checks of a host's kubelet and container runtime, and of what they need to start the control plane again."""
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 
+from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.start_requirements import components_using
 from orchestrator.core.inventory.inventory import Host, Role
-from orchestrator.core.model.finding import Finding, Severity, block, warn
+from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 
 _UNAVAILABLE_STATES = ("", "not-found", "masked")
 """The states of a missing or masked unit. On control plane hosts, another check reports such a unit."""
@@ -91,3 +94,29 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
 def _soften_on_worker(host: Host, finding: Finding) -> Finding:
     """Turn the finding into a warning if the host is a worker, because a restore does not depend on workers."""
     return finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
+
+
+def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report missing files, missing images and unreadable certificates that would keep a component from restarting.
+
+    A running process may depend on a file or image that was deleted long ago. Nobody notices until it restarts.
+    """
+    for path in facts.needs.missing_files:
+        what = f"{path} does not exist: {components_using(path, facts.pods)} runs, but cannot start again"
+        remedy = "copy it from another master, or correct the manifest"
+        yield block("missing-file", host.name, what, remedy, can_override=True)
+    for image in facts.needs.missing_images:
+        what = (
+            f"the image {image} of {components_using(image, facts.pods)} is not on this host: kubelet would "
+            "have to pull it"
+        )
+        remedy = f"pull it before the restore, for example: crictl pull {shlex.quote(image)}"
+        yield block("missing-image", host.name, what, remedy, can_override=True)
+    for certificate in facts.needs.certificates:
+        if certificate.state == "unread":
+            users = components_using(certificate.path, facts.pods)
+            what = f"{certificate.path} is not a certificate: {users} runs, but cannot start again"
+            yield block("certificate-unread", host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
+    if facts.needs.unknown_images and not facts.markers.hold:
+        what = "whether it has the control plane's images: its container runtime does not list them"
+        yield unchecked("missing-image", host.name, what, "make sure that it has them, or can pull them")

@@ -9,17 +9,14 @@ from __future__ import annotations
 import posixpath
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING
 
-from orchestrator.core.checks.options import RestoreMethod
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import shell_line
-
-if TYPE_CHECKING:
-    from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 WAL_BYTES = 2 * 64_000_000
 """The disk space for a new member's WAL.

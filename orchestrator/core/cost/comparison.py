@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import MAX_NAMES_BYTES, NameBudget
 from orchestrator.core.model.cost import (
     EXTERNAL_RESOURCES,
@@ -29,9 +29,6 @@ from orchestrator.core.text import format_utc
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.registry import parse_key
-
-if TYPE_CHECKING:
-    from orchestrator.core.hosts.host_facts import HostFacts
 
 OTHER_NAMESPACES = "(others)"
 """The namespace of the row that combines all further namespaces of a resource once there are too many rows."""

@@ -15,7 +15,6 @@ from dataclasses import replace
 
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name, to_valid_name
-from orchestrator.core.inventory.login import Login
 from orchestrator.core.inventory.ssh_arguments import (
     SshOptions,
     option_names,
@@ -24,7 +23,7 @@ from orchestrator.core.inventory.ssh_arguments import (
     pop_option,
     to_config_setting,
 )
-from orchestrator.core.inventory.values import is_user_name
+from orchestrator.core.inventory.values import Login, is_user_name
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError
 

@@ -17,8 +17,7 @@ from orchestrator.core.inventory.ansible import CONTROL_PLANE_PATTERN, ETCD_PATT
 from orchestrator.core.inventory.ansible_groups import as_variables
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name
 from orchestrator.core.inventory.file_kinds import as_mapping
-from orchestrator.core.inventory.login import Login
-from orchestrator.core.inventory.values import is_host_key
+from orchestrator.core.inventory.values import Login, is_host_key
 from orchestrator.errors import UsageError
 
 KUBEONE_HOSTS_OUTPUT = "kubeone_hosts"

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.inventory.draft import DraftHost
-from orchestrator.core.inventory.login import parse_login
+from orchestrator.core.inventory.values import parse_login
 from orchestrator.errors import UsageError
 
 _FLAGS_WITH_VALUE = "BbcDEeFIiJLlmOoPpQRSWw"

@@ -1,9 +1,11 @@
 """The types of the values in an inventory. Their validators raise errors that are worded for the operator."""
 
+from __future__ import annotations
+
 import ipaddress
 import posixpath
 import re
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 from pydantic_core import PydanticCustomError
@@ -29,6 +31,11 @@ _DNS_PATTERN = r"[A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9_.])?"
 _PROGRAM_PATTERN = r"/?[^/=~\x00-\x1f-][^=\x00-\x1f]*"
 _ARGUMENT_PATTERN = r"[^\x00-\x1f]*"
 _KEY_PATTERN = r"SHA256:[A-Za-z0-9+/]{43}|(ssh|ecdsa|sk)-[a-z0-9@.-]+ [A-Za-z0-9+/]+={0,2}( [^\x00-\x1f]*)?"
+_LOGIN = re.compile(
+    r"(?:ssh://)?(?:(?P<user>.+)@)?"
+    r"(?:\[(?P<ipv6>[0-9A-Fa-f:.%\w]+)\]|(?P<host>[^@:\s\[\]]+|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*))"
+    r"(?::(?P<port>[0-9]{1,5}))?"
+)
 
 
 def _quoted(value: str) -> str:
@@ -246,3 +253,19 @@ Argv = Annotated[
 """A program with its arguments."""
 
 DistributionName = Annotated[str, BeforeValidator(_validate_distribution)]
+
+
+class Login(NamedTuple):
+    """An SSH destination. If ``user`` or ``port`` is not set, it comes from ssh_config."""
+
+    user: str
+    address: str
+    port: int | None
+
+
+def parse_login(text: str) -> Login:
+    """Parse `[USER@]HOST[:PORT]`, the syntax of ProxyJump in ssh_config(5). Raises UsageError."""
+    match = _LOGIN.fullmatch(text)
+    if not match or not 0 < int(match["port"] or 22) < 65536:
+        raise UsageError(f"{text!r} is not a login (expected [USER@]HOST[:PORT])")
+    return Login(match["user"] or "", match["ipv6"] or match["host"], int(match["port"]) if match["port"] else None)

@@ -23,13 +23,13 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.replay import ReplayFacts
-from orchestrator.core.model.restored import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.ids import ClusterIds, predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
@@ -46,6 +46,13 @@ Such a plan can be shown and its run can be undone, but the plan is never execut
 """
 StrategyName = Literal["aided", "manual"]
 """Who restores the snapshot: the distribution's agent (`aided`), or this tool with etcdutl (`manual`)."""
+_ARGUMENT_NAMES = {
+    "keep.sh": ("member", "kept"),
+    "aside.sh": ("member", "kept"),
+    "swap.sh": ("data", "member", "kept", "aside"),
+    "hosts.sh": ("verb", "hosts"),
+}
+"""The names for each script's positional arguments in release e244001. Only those that are still read are named."""
 
 
 class PlanKind(StrEnum):
@@ -292,6 +299,54 @@ class Estimate(Frozen):
     total_s: int
 
 
+class ReplayCheck(Frozen):
+    """One check of a replay. A check that fails refuses the replay, so it has either passed or could not run."""
+
+    name: str
+    has_passed: bool
+    detail: str
+
+
+class ReplayFacts(Frozen):
+    """How a snapshot was made from an older one, the base, and from etcd's write-ahead log (WAL).
+
+    The same base and ``raft_index`` give the same file from any member's WAL. Times are those of the last renewal of a
+    control plane Lease, and None if there is none.
+
+    Attributes:
+        base: The location of the base.
+        point: How the value of `--at` was understood.
+        sources: The directories whose entries were applied.
+        wal_directories: The values of `--wal`; empty if the WAL came from the masters.
+        raft_index: The last Raft entry that was applied.
+        end_revision: The revision that the WAL reaches; everything after ``revision`` up to it is left out.
+        end_note: Why writes after ``end_revision`` may exist; empty if none do.
+        ends_in_live_wal: Whether the replay ended in a member's own WAL, not in an archive or a run's kept data.
+        is_confirmed: Whether a real etcd has replayed the same entries, with the same result.
+    """
+
+    base: str
+    base_sha256: str
+    base_revision: int
+    point: str
+    sources: tuple[str, ...]
+    wal_directories: tuple[str, ...] = ()
+    raft_index: int
+    revision: int
+    time_utc: str | None
+    end_revision: int
+    end_time_utc: str | None
+    end_note: str = ""
+    ends_in_live_wal: bool = False
+    checks: tuple[ReplayCheck, ...] = ()
+    is_confirmed: bool = False
+
+    @property
+    def options(self) -> list[str]:
+        """The command-line options that select the same point again."""
+        return ["--at", str(self.revision), *(word for path in self.wal_directories for word in ("--wal", path))]
+
+
 class Plan(Frozen):
     """Everything that a run will do, as data. A run executes its plan and nothing else.
 
@@ -441,3 +496,34 @@ class ToolFile(Frozen):
     sha256: str
     size_bytes: int
     version: str = ""
+
+
+def parse_plan(text: bytes) -> Plan:
+    """Parse a stored plan. The result remembers the original bytes, whose hash identifies it. Raises FormatError."""
+    document = load_stored(text, PLAN_FORMAT)
+    if document["format"] == 1 and "members" not in document:  # e244001 also wrote format 1, but without `members`
+        try:
+            _migrate(document)
+        except (KeyError, TypeError, AttributeError) as error:
+            raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
+    return validate_stored(Plan, document).with_stored_bytes(text.strip())
+
+
+def _migrate(plan: dict[str, Any]) -> None:
+    """Convert a plan of release e244001 in place, far enough that the plan can be shown and its changes undone.
+
+    That release is named after its commit. No other release's plans have a different layout.
+    """
+    steps = [step for phase in plan["phases"] for step in phase["steps"]]
+    for action in (step["act"] for step in steps if step["act"]["kind"] == "script"):
+        action["values"] = dict(zip(_ARGUMENT_NAMES.get(action["file"], ()), action["args"], strict=False))
+    member_paths = {
+        step["host"]: step["act"]["values"]["member"] for step in steps if "member" in step["act"].get("values", ())
+    }
+    masters = plan["facts"]
+    for master in masters:
+        master["member_path"] = member_paths.get(master["host"], f"{master['data']}/member")
+    listed = {name: url for master in masters for name, url in master["initial_cluster"].items()}
+    plan["members"] = listed | {master["member"]: master["peer_url"] for master in masters}
+    plan["kind"] = "join" if plan["kind"] == "reinit" else plan["kind"]
+    plan["format"] = MIGRATED_FORMAT

@@ -1,9 +1,49 @@
-"""The result of a successful proof, which verifies by hash that etcd members hold the expected data."""
+"""What every member reports after a restore, until something is written or compacted, and the proof that it did."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+
+from orchestrator.etcd.details import Bump
+from orchestrator.etcd.snapshot import SnapshotFacts
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredState:
+    """The state that every restored etcd member must report.
+
+    It is computed from the snapshot and, if the restore increases etcd's revision, from that revision bump.
+
+    Attributes:
+        compacted_revision: The revision of the last compaction, or -1 if there was none.
+        hash_kv: etcd's hash of all keys (HashKV) at ``revision``.
+        cluster_id: The expected cluster id. It is empty if the distribution's agent does the restore, because the agent
+            picks the cluster token and the id is then unpredictable.
+    """
+
+    revision: int
+    compacted_revision: int
+    hash_kv: int
+    cluster_id: str = ""
+
+    def as_texts(self) -> dict[str, str]:
+        """Return the values as strings, which is the form in which a plan stores them."""
+        texts = {name: str(getattr(self, name)) for name in ("revision", "compacted_revision", "hash_kv")}
+        return texts | ({"cluster_id": self.cluster_id} if self.cluster_id else {})
+
+    @classmethod
+    def from_texts(cls, texts: Mapping[str, str]) -> RestoredState:
+        """Create the state from the result of ``as_texts``."""
+        revision, compacted, hash_kv = (int(texts[name]) for name in ("revision", "compacted_revision", "hash_kv"))
+        return cls(revision, compacted, hash_kv, texts.get("cluster_id", ""))
+
+
+def restored_state(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id: str = "") -> RestoredState:
+    """Return the state that members report after a restore from this snapshot with this revision bump."""
+    if bump:
+        return RestoredState(bump.revision, bump.revision, bump.hash_kv, cluster_id)
+    return RestoredState(snapshot.revision, snapshot.compacted_revision, snapshot.hash_kv, cluster_id)
 
 
 @dataclass(frozen=True, slots=True)

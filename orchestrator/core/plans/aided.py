@@ -19,7 +19,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.restored import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir

@@ -25,7 +25,7 @@ from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Push, Step, ToolFile
-from orchestrator.core.model.restored import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir

@@ -17,7 +17,13 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, missing_names, peer_names
+from orchestrator.core.hosts.hostsfile import (
+    can_remove_hosts_block,
+    hosts_file_block,
+    missing_names,
+    needed_names,
+    peer_names,
+)
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
@@ -28,7 +34,6 @@ from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.late import mark_quorum_phases
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
-from orchestrator.core.plans.resolve import resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.core.plans.services import (
     ServicePlanner,
@@ -335,3 +340,28 @@ class RestorePlanner:
             hosts = ", ".join(hosts_keeping_entries)
             note = f"the lines in the hosts file stay on {hosts}: without them, peers may be unreachable"
         return make_phase(PhaseName.RELEASE, tuple(steps), order=release_order(self.api_hosts), note=note)
+
+
+def resolve_phase(masters: Sequence[Master], facts_by_host: Mapping[str, HostFacts]) -> Phase:
+    """Return the resolve phase. It ends by checking that every master resolves every peer to the right address."""
+    names = peer_names({master.name: master.host for master in masters}, facts_by_host)
+    steps = tuple(
+        script_step(
+            StepName.RESOLVE_HOSTS,
+            master,
+            f"add {len(missing)} names to {master.host.paths.hosts}",
+            {"hosts": master.host.paths.hosts, "lines": hosts_file_block(missing)},
+            rerunnable=True,
+            undo="remove the lines",
+        )
+        for master in masters
+        if (missing := missing_names(master.facts, names))
+    )
+
+    def resolved_query(master: Master) -> Script:
+        pairs = tuple(f"{name}={address}" for name, address in sorted(needed_names(master.facts, names).items()))
+        return query_script("resolve/is_resolved.sh", {"pairs": pairs}, "every name resolves to its address")
+
+    barrier = probe_all(masters, resolved_query, wait_s=timeouts.RESOLVE_WAIT_S)
+    note = "" if steps else "every master already resolves every peer"
+    return make_phase(PhaseName.RESOLVE, steps, barrier=barrier, note=note)

@@ -12,7 +12,7 @@ from typing import Protocol
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -12,9 +12,13 @@ from dataclasses import dataclass
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
-from orchestrator.core.proof.exit_reason import explain_no_response
-from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
-from orchestrator.core.proof.restored import find_old_files, reports_healthy
+from orchestrator.core.proof.restored import (
+    explain_no_response,
+    find_old_files,
+    judge_hashes,
+    read_hashes,
+    reports_healthy,
+)
 from orchestrator.core.text import to_int
 from orchestrator.etcd.members import HashKv
 

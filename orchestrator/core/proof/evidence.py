@@ -22,8 +22,7 @@ from orchestrator.core.hosts.queries import NameBudget, client_values, peer_valu
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTER_LEASES, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.core.text import shell_line
 from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.ids import ClusterIds

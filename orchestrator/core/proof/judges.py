@@ -13,7 +13,7 @@ from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.agreement import judge_equal, read_agreement_output
 from orchestrator.core.proof.api_queries import single_object
 from orchestrator.core.proof.restored import RestoreOutput, judge_cluster, judge_member

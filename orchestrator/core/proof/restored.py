@@ -17,14 +17,19 @@ raft has added since the restore.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import RestoredState
-from orchestrator.core.proof.exit_reason import explain_no_response
-from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
+from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
+
+MAX_REASON_CHARS = 200
+"""How many characters of etcd's log message an explanation quotes at most."""
+_MAX_LINE_CHARS = 20_000  # matching _JSON_STRING_FIELD takes 250 bytes of memory per character
+_JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,3 +218,59 @@ def reports_healthy(health: str) -> bool:
         return parse_health(health).healthy
     except ResponseError:
         return False
+
+
+def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
+    """Parse HashKV responses, and skip those that contain no hash.
+
+    Each argument pairs a response body with the revision that was requested, or 0 for the newest. The body does not say
+    which revision was hashed: its header always has the newest revision (etcd 3.5, server/etcdserver/corrupt.go,
+    hashKVHandler).
+    """
+    hashes = []
+    for body, requested_revision in responses:
+        with suppress(ResponseError):
+            response = parse_hash_kv(body)
+            hashes.append(response.model_copy(update={"revision": requested_revision or response.revision}))
+    return tuple(hashes)
+
+
+def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> ProbeVerdict:
+    """Judge whether all members have the same hash.
+
+    Hashes are comparable only if both their revision and their compacted revision are equal. While clients are writing,
+    each member is usually at a different newest revision when it is queried. So each also reports its hash at that
+    revision rounded down to a multiple of 100 (`templates/host/lib/hashkv.sh`), as a common point of comparison.
+    """
+    by_host = {
+        host: {(entry.revision, entry.compacted_revision): entry.hash_kv for entry in host_hashes}
+        for host, host_hashes in hashes.items()
+    }
+    common = set.intersection(*(set(host_hashes) for host_hashes in by_host.values()))
+    if not common:
+        return ProbeVerdict(ProbeAnswer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
+    revision, compacted = max(common)
+    values = {host: host_hashes[revision, compacted] for host, host_hashes in by_host.items()}
+    if len(set(values.values())) > 1:
+        reasons = {host: f"its HashKV at revision {revision} is {value}" for host, value in values.items()}
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
+    return ProbeVerdict(ProbeAnswer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))
+
+
+def explain_no_response(fatal_log_line: str) -> str:
+    """Return the reason to show for a member that does not respond.
+
+    ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
+    """
+    message = " ".join(_extract_message(fatal_log_line[:_MAX_LINE_CHARS]).split())
+    return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no response on the peer port yet"
+
+
+def _extract_message(line: str) -> str:
+    """Extract the message and the error from a log line.
+
+    The line may be JSON, JSON inside Docker's JSON log format, or plain text.
+    """
+    text = re.sub(r"\\(.)", r"\1", line) if '"log":"' in line else line
+    parts = [match[1] for name in ("msg", "error") if (match := re.search(_JSON_STRING_FIELD.format(name), text))]
+    return ": ".join(parts).replace('\\"', '"') or line

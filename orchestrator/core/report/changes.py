@@ -6,13 +6,12 @@ import shlex
 from collections.abc import Sequence
 from typing import Literal
 
-from orchestrator.core.model.document import Document
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.replay.changes import NAMESPACES, ChangeVerb, ObjectChange
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc, pluralize, printable
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.api_groups import NOT_SERVED
 from orchestrator.kubernetes.registry import ObjectKey
 

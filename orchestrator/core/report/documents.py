@@ -12,7 +12,6 @@ from pydantic import Field
 
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.document import Document
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
@@ -20,7 +19,7 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import ProgressState
-from orchestrator.frozen import Frozen, HashNumber
+from orchestrator.frozen import Document, Frozen, HashNumber
 
 StillDown = Annotated[
     dict[str, tuple[Component, ...]], Field(description="The components that a run has left stopped, by host.")

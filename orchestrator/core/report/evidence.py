@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind
 from orchestrator.core.text import pluralize, printable
 from orchestrator.etcd.keyspace import NEVER_COMPACTED

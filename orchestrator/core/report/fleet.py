@@ -10,10 +10,9 @@ from xml.etree import ElementTree as Xml
 
 from pydantic import Field
 
-from orchestrator.core.model.document import Document
 from orchestrator.core.text import format_duration, pluralize, printable
 from orchestrator.errors import HaltedError, RefusedError, UnprovenError
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
 """The commands that `fleet` can run on each cluster."""

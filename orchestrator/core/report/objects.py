@@ -8,11 +8,10 @@ from difflib import unified_diff
 from typing import Literal
 
 from orchestrator.core.model.cost import ChangeKind, ResourceCost
-from orchestrator.core.model.document import Document
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import CHANGE_MARKS
 from orchestrator.core.text import printable, strip_controls
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.schema import UnknownField

@@ -9,12 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Literal
 
-from orchestrator.core.model.document import Document
-from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.model.plan import ReplayFacts
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.text import pluralize, truncate_list
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Literal
 
-from orchestrator.core.model.document import Document
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize, truncate_list
-from orchestrator.frozen import Frozen, HashNumber
+from orchestrator.frozen import Document, Frozen, HashNumber
 
 
 class StoreFingerprint(Frozen):

@@ -9,8 +9,7 @@ from __future__ import annotations
 from orchestrator.core.backups.host_changes import archive_directory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import Literal
 
 from orchestrator.core.model.cost import ChangeKind
-from orchestrator.core.model.document import Document
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
@@ -29,7 +28,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
-from orchestrator.frozen import Frozen
+from orchestrator.frozen import Document, Frozen
 
 Lines = tuple[tuple[str, str], ...]
 """Labelled lines: (label, value) pairs in display order."""

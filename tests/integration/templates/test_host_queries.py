@@ -12,7 +12,7 @@ from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import Output, ProbeAnswer
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.judges import read_restore_output
 from orchestrator.core.proof.restored import judge_member
 from orchestrator.distros import KUBLR

@@ -13,8 +13,7 @@ from orchestrator.core.cost.live_keys import FIRST_KEY, key_page_query, read_key
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.plan import MasterFacts
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.model.restored import restored_state
+from orchestrator.core.model.proof import Proof, restored_state
 from orchestrator.core.proof.evidence import KeyCensus, MemberEvidence, contents_query, read_member_evidence
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -6,7 +6,7 @@ import base64
 import subprocess
 from pathlib import Path
 
-from orchestrator.core.checks.start_requirements import check_start_requirements
+from orchestrator.core.checks.node import check_start_requirements
 from orchestrator.core.checks.trust import check_certificate_expiry
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.start_requirements import (

@@ -12,7 +12,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.hosts.host_facts import LiveMember
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.restored import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.proof.judges import read_restore_output
 from orchestrator.core.proof.restored import judge_cluster
 from orchestrator.etcd.details import predict_bump

@@ -16,7 +16,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.api_calls import ApiAccess, ApiRequest
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import DISTROS
-from orchestrator.engine.host_file import read_text
+from orchestrator.engine.observe import read_text
 from orchestrator.frozen import canonical_json
 from orchestrator.ports import Connections, HostReadError, Remote, Reporter
 from tests.support import builders

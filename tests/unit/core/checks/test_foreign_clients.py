@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.foreign_clients import check_foreign_clients
+from orchestrator.core.checks.etcd_endpoints import check_foreign_clients
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.model.finding import Finding, Severity

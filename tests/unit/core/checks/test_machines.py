@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks.machines import check_other_machines
+from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.kubernetes.contents import ContentsReader, Webhook
 from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders

@@ -15,7 +15,7 @@ from orchestrator.app.init.from_file import draft_from_file
 from orchestrator.core.inventory.converters import draft_from_nodes
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.inventory.file_kinds import HostFileKind, detect_file_kind
-from orchestrator.core.inventory.login import Login
+from orchestrator.core.inventory.values import Login
 from orchestrator.errors import UsageError
 
 CONTROL_PLANE = {

@@ -10,8 +10,8 @@ from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.draft import Draft, DraftHost, derive_cluster_name, distinctive_name, render_draft
 from orchestrator.core.inventory.inventory import Inventory, Role
-from orchestrator.core.inventory.login import Login, parse_login
 from orchestrator.core.inventory.parser import parse_inventory
+from orchestrator.core.inventory.values import Login, parse_login
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError
 

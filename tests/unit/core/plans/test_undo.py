@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import Judge, Pause, Phase, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum, leave_out
-from orchestrator.core.plans.undo import abort, finish, rollback, unlock
+from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.target import (
     RunLeftovers,
     UndoTarget,
@@ -322,7 +322,7 @@ CLAIM = Claim(RUN, "1-a1b2", "bob@desk", "2026-11-22T03:10:07Z", silent_s=120)
 
 
 def test_unlock_affects_only_masters_claimed_by_run() -> None:
-    phases = unlock.plan_unlock(replace(undo_target("claim.take"), claims={"master-2": CLAIM}))
+    phases = abort.plan_unlock(replace(undo_target("claim.take"), claims={"master-2": CLAIM}))
     assert phase_names(phases) == ["claim", "release"]
     assert {step.host for phase in phases for step in phase.steps} == {"master-2"}
     assert step_values(phases[-1], "release.unstage") == {
@@ -346,7 +346,7 @@ def interrupted_join(distro: Distro, **etcd: str) -> UndoTarget:
 
 
 def test_unlock_of_join_removes_its_files_and_keeps_old_data() -> None:
-    release = unlock.plan_unlock(interrupted_join(KUBEADM, wal_dir="/wal"))[-1]
+    release = abort.plan_unlock(interrupted_join(KUBEADM, wal_dir="/wal"))[-1]
     assert [step.id for step in release.steps] == [
         "release.host/master-1",
         "release.unjoin/master-2",
@@ -359,30 +359,30 @@ def test_unlock_of_join_removes_its_files_and_keeps_old_data() -> None:
 
 
 def test_unlock_of_join_keeps_host_binary_and_embedded_wal() -> None:
-    release = unlock.plan_unlock(interrupted_join(KUBEADM, program="/usr/bin/etcd"))[-1]
+    release = abort.plan_unlock(interrupted_join(KUBEADM, program="/usr/bin/etcd"))[-1]
     assert step_values(release, "release.unjoin") == {"master-2": {"undone": RUN, "paths": (f"{DATA}/kr-{RUN}:0",)}}
 
 
 def test_unlock_of_aided_join_removes_nothing() -> None:
-    release = unlock.plan_unlock(interrupted_join(KUBLR))[-1]
+    release = abort.plan_unlock(interrupted_join(KUBLR))[-1]
     assert {step.name for step in release.steps} == {"release.host"}
 
 
 @pytest.mark.parametrize("steps", [("stop.hold",), ("stop.hold", "start.lift")])
 def test_unlock_is_refused_after_stop_has_started(steps: tuple[str, ...]) -> None:
     with pytest.raises(RefusedError, match="has begun to stop") as refused:
-        unlock.plan_unlock(undo_target(*steps))
+        abort.plan_unlock(undo_target(*steps))
     assert refused.value.next_step == suggest_command("resume", RUN)
 
 
 def test_unlock_is_refused_while_services_are_held() -> None:
     with pytest.raises(RefusedError):
-        unlock.plan_unlock(replace(undo_target("claim.take"), claims={"master-1": CLAIM}, holds={"master-1": RUN}))
+        abort.plan_unlock(replace(undo_target("claim.take"), claims={"master-1": CLAIM}, holds={"master-1": RUN}))
 
 
 def test_unlock_is_refused_without_claims() -> None:
     with pytest.raises(RefusedError, match="holds no master"):
-        unlock.plan_unlock(undo_target("claim.take"))
+        abort.plan_unlock(undo_target("claim.take"))
 
 
 # --- Invariants -----------------------------------------------------------------------------------------
@@ -391,7 +391,7 @@ UNDO_PHASES = {
     "abort": abort.plan_abort(undo_target("stop.hold", "commit.schedule", "volumes.pause", quorum=True)),
     "rollback": rollback.plan_rollback(undo_target(*STARTED, kept={"master-2": "none"})),
     "finish": finish.plan_finish(undo_target(released=True, paths=PATHS)),
-    "unlock": unlock.plan_unlock(replace(undo_target(), claims=dict.fromkeys(MASTERS, CLAIM))),
+    "unlock": abort.plan_unlock(replace(undo_target(), claims=dict.fromkeys(MASTERS, CLAIM))),
 }
 
 

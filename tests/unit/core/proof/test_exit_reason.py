@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.proof.exit_reason import MAX_REASON_CHARS, explain_no_response
+from orchestrator.core.proof.restored import MAX_REASON_CHARS, explain_no_response
 
 FATAL = (
     r'{"level":"fatal","ts":"2026-12-18T18:43:54.796Z","caller":"etcdmain/etcd.go:203","msg":"discovery failed",'

@@ -6,7 +6,7 @@ import json
 
 from orchestrator.core.model.outcome import ProbeAnswer
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
+from orchestrator.core.proof.restored import judge_hashes, read_hashes
 from orchestrator.etcd.members import HashKv
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from orchestrator.core.model.outcome import ProbeAnswer
-from orchestrator.core.model.restored import RestoredState
+from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.restored import RestoreOutput, find_old_files, judge_cluster, judge_member
 
 EXPECTED = RestoredState(revision=48213, compacted_revision=41000, hash_kv=2893040912)

@@ -6,7 +6,7 @@ import json
 
 from orchestrator.adapters.screen.run_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
-from orchestrator.core.model.restored import restored_state
+from orchestrator.core.model.proof import restored_state
 from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence
 from orchestrator.core.report.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
 from orchestrator.core.report.json_output import result_json
