@@ -1,7 +1,4 @@
-"""Queries, commands and findings that all distributions share.
-
-A query is a read-only script that gathers facts on a host. A blocker is a finding that prevents a restore.
-"""
+"""Commands, findings and defaults that several distributions share."""
 
 from __future__ import annotations
 
@@ -14,9 +11,9 @@ from orchestrator.core.hosts.host_facts import (
     ApiServerFacts,
     HostFacts,
 )
+from orchestrator.core.hosts.kubelet import CONTROLLERS, manifest_names
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import format_requirements, qualified_image_name
-from orchestrator.core.hosts.static_pods import CONTROLLERS, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, Severity, block
@@ -128,3 +125,25 @@ def missing_unit_findings(host: Host, facts: HostFacts, *needed: str) -> tuple[F
 def with_port(server: ApiServerFacts, text: str) -> ApiServerFacts:
     """Return ``server`` with the port from a text such as `--secure-port=6443`, or unchanged if the text has none."""
     return replace(server, port=to_int(text.rpartition("=")[2], server.port))
+
+
+class WithoutAgent:
+    """A base class with the agent-related methods of ``EtcdSetup``, for setups that have no agent."""
+
+    aided = False  # no agent can do the restore
+
+    def specification_query(self, host: Host) -> Script | None:
+        """Return None, because only an agent has a cluster specification."""
+        return None
+
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that saves a snapshot of the current data through etcd's HTTP gateway."""
+        return gateway_snapshot_script(facts)
+
+    def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Raise NotImplementedError, because only an agent can schedule a restore."""
+        raise NotImplementedError("no agent that restores")
+
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Raise NotImplementedError, because only an agent can replace a member in one step."""
+        raise NotImplementedError("no agent that rejoins a member")

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.static_pods import CONTROLLERS, ControlPlaneComponent, manifest_names
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, warn

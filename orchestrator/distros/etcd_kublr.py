@@ -15,7 +15,7 @@ from typing import Any
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.unsafe_paths import parse_unsafe_paths, restrict_to_root_command
+from orchestrator.core.hosts.parse_host import parse_unsafe_paths, restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, block

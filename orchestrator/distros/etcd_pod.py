@@ -1,4 +1,7 @@
-"""etcd as a static pod of an ordinary kubelet.
+"""etcd in a kubeadm cluster: a static pod of an ordinary kubelet, or a systemd unit.
+
+kubespray and kubekey install the unit, on the API servers' hosts or on separate hosts. kubeadm calls this "external
+etcd".
 
 Source: kubeadm's manifest (cmd/kubeadm/app/phases/etcd/local.go); Kubernetes documentation, "Operating etcd clusters
 for Kubernetes".
@@ -10,13 +13,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
+from orchestrator.distros.common import WithoutAgent
+from orchestrator.distros.etcd_unit import SystemdEtcd
 from orchestrator.distros.manifest import read_member
-from orchestrator.distros.without_agent import WithoutAgent
 
 
 class StaticPodEtcd(WithoutAgent):
@@ -50,3 +54,48 @@ class StaticPodEtcd(WithoutAgent):
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts kubelet, which then starts etcd's pod."""
         return common.start_units_command(common.service_name(host.units.kubelet))
+
+
+class PodOrUnitEtcd(WithoutAgent):
+    """The ``EtcdSetup`` that detects on each host whether etcd is a static pod or a unit, and delegates accordingly."""
+
+    pod, unit = StaticPodEtcd(), SystemdEtcd()
+
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
+        """Return the inputs with which `observe/host.sh` looks for both the pod and the unit on the host."""
+        return {**self.pod.fact_script_inputs(host), **self.unit.fact_script_inputs(host)}
+
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Add the member to ``host_facts``, or a fault if the host has both a pod and a unit, or neither."""
+        unit, files = common.service_name(host.units.etcd), manifest_names(host_facts.pods, ControlPlaneComponent.ETCD)
+        if not common.has_usable_unit(host_facts, unit) and not files:
+            what = f"no file in {host.paths.manifests} runs etcd, and there is no unit {unit}"
+            return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, what)))
+        if not common.has_usable_unit(host_facts, unit):
+            return self.pod.add_facts(host, host_facts, facts)
+        if files:
+            what = f"etcd is both a static pod, {host.paths.manifests}/{files[0]}, and the unit {unit}"
+            remedy = f"move the file away, or run: systemctl disable --now {unit} && systemctl mask {unit}"
+            return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, what, remedy)))
+        return self.unit.add_facts(host, host_facts, facts)
+
+    def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return etcd's unit. A restore skips units that do not exist on the host."""
+        return self.unit.etcd_units(host)
+
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file name of etcd's manifest, if it has one."""
+        return self.pod.manifests_to_move(facts)
+
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of etcd's certificates and configuration, including those of its unit if it has one."""
+        return self.unit.config_paths(host, facts)
+
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts etcd's unit and kubelet, whichever of them exist.
+
+        Starting kubelet this early is safe, because the API server's manifest is still moved away. It also saves time:
+        kubelet is already up when the API server has to start.
+        """
+        units = (common.service_name(host.units.etcd), common.service_name(host.units.kubelet))
+        return common.start_units_command(*(unit for unit in units if common.has_usable_unit(facts, unit)))

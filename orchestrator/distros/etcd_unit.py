@@ -28,6 +28,7 @@ from orchestrator.distros.command import (
     literal_assignments,
     shell_words,
 )
+from orchestrator.distros.common import WithoutAgent
 from orchestrator.distros.settings import (
     SettingsError,
     build_etcd_config,
@@ -39,7 +40,6 @@ from orchestrator.distros.settings import (
     read_configuration,
 )
 from orchestrator.distros.unit import Service, read_service
-from orchestrator.distros.without_agent import WithoutAgent
 
 _REMEDY = "make ExecStart start etcd itself, with arguments, environment or --config-file; or set `units.etcd`"
 _DEFAULTS = {

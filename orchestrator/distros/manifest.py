@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.common import config_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.distros.command import (
     SHELLS,
     ExpansionBudget,

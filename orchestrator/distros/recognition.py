@@ -1,12 +1,17 @@
-"""Detect which distribution a master runs."""
+"""Detect which distribution a master runs, or guess it from the traces of its installer.
+
+Each guess comes with its reason, for the operator. Sources: the sample inventories of kubespray and kubeasz; the labels
+of Kublr's Nodes.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.hosts.network import url_host
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
+from orchestrator.core.inventory.ansible_groups import AnsibleInventory
 from orchestrator.errors import RefusedError
 
 
@@ -43,3 +48,27 @@ def _no_member_message(facts: HostFacts) -> str:
         return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; name one of these hosts"
     reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"
     return f"{facts.host} is not a master: {reason}; name a host with an etcd member"
+
+
+DEFAULT_DISTRIBUTION = "kubeadm"
+"""The distribution that kubespray, kubeone and most other installers build on."""
+
+
+def guess_from_ansible(inventory: AnsibleInventory) -> tuple[str, str]:
+    """Return the likely distribution and the reason for the guess, from an Ansible inventory's groups and variables."""
+    layers = [
+        *inventory.hosts.values(),
+        *(group.variables | group.file_variables for group in inventory.groups.values()),
+    ]
+    if "ex_lb" in inventory.groups or any("k8s_nodename" in layer or "CLUSTER_NETWORK" in layer for layer in layers):
+        return "systemd", "the file looks like kubeasz's"
+    if inventory.groups.keys() & {"kube_control_plane", "kube-master", "k8s_cluster", "k8s-cluster"}:
+        return DEFAULT_DISTRIBUTION, "the file looks like kubespray's"
+    return DEFAULT_DISTRIBUTION, "the file does not name one"
+
+
+def guess_from_labels(labels: Iterable[str]) -> tuple[str, str]:
+    """Return the likely distribution and the reason for the guess, from the names of the Nodes' labels."""
+    if any(label.startswith("kublr.io/") for label in labels):
+        return "kublr", "the Nodes have Kublr's labels"
+    return DEFAULT_DISTRIBUTION, "the Nodes do not name one"

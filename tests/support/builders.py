@@ -15,7 +15,7 @@ from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks import RestoreMethod, check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role

@@ -17,7 +17,7 @@ from types import ModuleType
 import orchestrator
 from orchestrator.core.checks import RestoreMethod, check_all
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.static_pods import StaticPod
+from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
@@ -56,7 +56,7 @@ FILES = (
     "etcd/wal.py",
     "etcd/wal_reader.py",
     "etcd/requests.py",
-    "kubernetes/deletion.py",
+    "kubernetes/fields.py",
 )
 
 

@@ -26,7 +26,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.text import one_per_line
 from orchestrator.distros import DISTROS
-from orchestrator.distros.installers import guess_from_ansible
+from orchestrator.distros.recognition import guess_from_ansible
 from orchestrator.errors import UsageError, suggest_external
 
 

@@ -1,4 +1,4 @@
-"""Run a temporary local etcd for a few seconds, restored from a snapshot.
+"""Find etcd's binaries on the laptop or in an image, and run a temporary etcd that is restored from a snapshot.
 
 etcd listens on sockets in a private directory, so other users cannot query it. A shell supervises etcd. When the
 shell's standard input closes, the shell kills etcd and deletes its files. That happens whenever this Python process
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import http.client
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -185,3 +186,51 @@ class TemporaryEtcd:
             return ""
         finally:
             connection.close()
+
+
+_VERSION_S = 10.0
+
+
+def tool_version(path: Path) -> str:
+    """Return the binary's version, such as `3.5.16`.
+
+    Return an empty string if the binary does not run on this machine, for example because it is for another platform.
+    """
+    argument = "--version" if path.name == "etcd" else "version"
+    try:
+        process = subprocess.run(
+            [str(path.absolute()), argument], capture_output=True, text=True, timeout=_VERSION_S, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError):
+        return ""
+    match = re.match(r"etcd(?:utl|ctl)? [vV]ersion: (\S+)", process.stdout)
+    return match[1] if match else ""
+
+
+_BIN_DIRECTORY = "/usr/local/bin"
+"""The directory that holds the binaries in the images of etcd and Kubernetes."""
+_COPY_SCRIPT = f"""
+docker=$1 image=$2 directory=$3
+shift 3
+container=$("$docker" create -- "$image" none) || exit
+for name; do "$docker" cp -L "$container:{_BIN_DIRECTORY}/$name" "$directory/$name" 2>/dev/null && found=yes; done
+"$docker" rm --volumes "$container" >/dev/null
+[ -n "$found" ] || {{ echo "{_BIN_DIRECTORY} has none of: $*" >&2; exit 1; }}
+"""
+
+
+def copy_binaries(image: str, names: Sequence[str], directory: Path) -> None:
+    """Copy the named binaries that the image has into ``directory``, with Docker but without starting a container.
+
+    Raises UsageError if the image has none of them or is not available.
+    """
+    docker = shutil.which("docker")
+    if not docker:
+        raise UsageError("--image needs docker, which is not installed: name a directory with --etcd instead")
+    argv = ["sh", "-c", _COPY_SCRIPT, "sh", docker, image, str(directory), *names]
+    # The shell has its own session and is never killed, so it removes the container even if this process is killed.
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, start_new_session=True) as shell:
+        _, stderr = shell.communicate()
+    if shell.returncode:
+        reason = stderr.strip().rpartition("\n")[2]
+        raise UsageError(f"cannot copy binaries from the image {image}: {reason}")

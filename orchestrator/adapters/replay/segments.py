@@ -8,7 +8,7 @@ from pathlib import Path
 
 from orchestrator.adapters.stores.age import decrypt_bytes
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
-from orchestrator.core.hosts.compression import decompress_output
+from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, list_segments
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.etcd.members import ResponseError

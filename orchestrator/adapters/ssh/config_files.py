@@ -17,8 +17,8 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh.config import HostSettings, SettingsBuilder
-from orchestrator.adapters.text_decoding import read_lines
 
 log = logging.getLogger(__name__)
 

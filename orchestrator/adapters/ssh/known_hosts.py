@@ -14,11 +14,11 @@ from pathlib import Path
 
 import asyncssh
 
+from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh.arguments import supported_algorithms
 from orchestrator.adapters.ssh.config import DEFAULT_PORT
 from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import Endpoint
-from orchestrator.adapters.text_decoding import read_lines
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",

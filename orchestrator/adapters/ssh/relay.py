@@ -24,7 +24,7 @@ from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
 from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
 from orchestrator.adapters.ssh.connection import SshError
 from orchestrator.adapters.ssh.push import PushTarget, call_part_function, failed_write_outcome
-from orchestrator.adapters.ssh.ready_shells import Process
+from orchestrator.adapters.ssh.sessions import Process
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import read_lines_as_words, wait_and_read_stderr
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Failure, Output

@@ -26,8 +26,7 @@ from orchestrator.adapters.ssh.command_text import (
 )
 from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts, is_worth_retrying
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
-from orchestrator.adapters.ssh.ready_shells import Process, ReadyShells
-from orchestrator.adapters.ssh.sessions import SessionOpener
+from orchestrator.adapters.ssh.sessions import Process, ReadyShells, SessionOpener
 from orchestrator.adapters.ssh.streams import (
     CHUNK_BYTES,
     MAX_DIAGNOSTIC_BYTES,

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import asyncssh
 
 from orchestrator.adapters.ssh.command_text import START_MARKER
-from orchestrator.adapters.ssh.ready_shells import Process
+from orchestrator.adapters.ssh.sessions import Process
 
 Reader = asyncssh.SSHReader[bytes]
 

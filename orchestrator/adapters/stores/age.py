@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
-from orchestrator.adapters.text_decoding import decode_text
+from orchestrator.adapters.config.text_file import decode_text
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
 

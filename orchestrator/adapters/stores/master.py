@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 
 from orchestrator.core.backups.catalog import (
+    CHECKSUM_SUFFIX,
+    MAX_CHECKSUM_BYTES,
     MAX_METADATA_BYTES,
     StoredBackup,
     describe_stored_backup,
     is_backup_of,
     metadata_path_for,
 )
-from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.text import to_int

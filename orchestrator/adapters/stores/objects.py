@@ -19,6 +19,8 @@ from obstore.store import ObjectStore
 from orchestrator.adapters.stores.object_client import StoreTimeouts, describe_store_error, download, open_client
 from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
+    CHECKSUM_SUFFIX,
+    MAX_CHECKSUM_BYTES,
     MAX_METADATA_BYTES,
     METADATA_SUFFIX,
     BackupMetadata,
@@ -30,7 +32,6 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
-from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
 from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -18,6 +18,8 @@ from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
 from orchestrator.adapters.ssh.route import Endpoint, resolve_login_endpoint
 from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
+    CHECKSUM_SUFFIX,
+    MAX_CHECKSUM_BYTES,
     MAX_METADATA_BYTES,
     METADATA_SUFFIX,
     BackupMetadata,
@@ -29,7 +31,6 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
-from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES
 from orchestrator.core.backups.locations import SftpLocation
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import (

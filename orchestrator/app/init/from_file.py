@@ -15,7 +15,7 @@ from orchestrator.core.inventory.converters import draft_from_nodes, draft_from_
 from orchestrator.core.inventory.document import faults_error
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.inventory.file_kinds import HostFileKind
-from orchestrator.distros.installers import DEFAULT_DISTRIBUTION, guess_from_labels
+from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError, suggest_external
 
 

@@ -10,12 +10,11 @@ from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys
 from orchestrator.app.objects import reading
 from orchestrator.core.objects.blockers import check_not_being_deleted
 from orchestrator.core.objects.dependencies import DEPENDENCY_RESOURCES
-from orchestrator.core.objects.label_selector import parse_selector
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
 from orchestrator.kubernetes.fields import encryption_key_name
-from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, api_resource
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 
 _SUPPORTING_RESOURCES = (NAMESPACES, CRDS, VOLUMES, *DEPENDENCY_RESOURCES)

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.adapters.rehearsal.image import copy_binaries
+from orchestrator.adapters.rehearsal.etcd import copy_binaries
 from orchestrator.app.sources.locations import private_spool
 from orchestrator.core.rehearsal.api import API_SERVER_BINARY
 from orchestrator.errors import UsageError

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from orchestrator.adapters.etcd_tool import tool_version
+from orchestrator.adapters.rehearsal.etcd import tool_version
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from

@@ -14,8 +14,7 @@ from orchestrator.core.checks.health import (
     skipped_comparison_finding,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.queries import NameBudget, peer_values
+from orchestrator.core.hosts.queries import NameBudget, parse_http, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.text import printable

@@ -9,8 +9,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from orchestrator.adapters.text_decoding import decode_text
-from orchestrator.core.backups.checksums import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES, recorded_checksums
+from orchestrator.adapters.config.text_file import decode_text
+from orchestrator.core.backups.catalog import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES, recorded_checksums
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.ports import Reporter

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata
-from orchestrator.core.hosts.compression import decompress_output
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import format_size, format_utc, pluralize
 from orchestrator.errors import RefusedError

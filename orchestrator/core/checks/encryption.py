@@ -9,7 +9,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
 from orchestrator.etcd.snapshot import SnapshotFacts
-from orchestrator.kubernetes.api_groups import api_resource
+from orchestrator.kubernetes.registry import api_resource
 
 
 def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostFacts]) -> Iterator[Finding]:

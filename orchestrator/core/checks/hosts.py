@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.unsafe_paths import restrict_to_root_command
+from orchestrator.core.hosts.parse_host import restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE

@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, node_name
+from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, node_name
 from orchestrator.core.hosts.network import is_loopback
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path

@@ -18,8 +18,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcd_tools import RestoreTool
-from orchestrator.core.hosts.kubelet import Kubelet
-from orchestrator.core.hosts.static_pods import StaticPod
+from orchestrator.core.hosts.kubelet import Kubelet, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.timeouts import HEARTBEAT_S

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+import shlex
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_tools import parse_tools
@@ -25,7 +26,6 @@ from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
 from orchestrator.core.hosts.parse_member import parse_live_member, parse_trust
 from orchestrator.core.hosts.start_requirements import read_start_requirements
-from orchestrator.core.hosts.unsafe_paths import parse_unsafe_paths
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
@@ -197,3 +197,18 @@ def parse_claim(text: str, heartbeat_age: str) -> Claim:
     except (ValueError, KeyError, AttributeError, RecursionError):
         pass
     return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)
+
+
+_MAX_PATHS = 20
+_MAX_PATH_LENGTH = 4096
+
+
+def parse_unsafe_paths(text: str) -> tuple[str, ...]:
+    """Parse the paths that users other than root can change, as `untrusted_parts` in `lib/is_trusted.sh` prints."""
+    lines = text.split("\n", _MAX_PATHS)[:_MAX_PATHS]
+    return tuple(dict.fromkeys(line[:_MAX_PATH_LENGTH] for line in lines if line.startswith("/")))
+
+
+def restrict_to_root_command(paths: Sequence[str]) -> str:
+    """Return the shell command that makes these paths owned by root and writable only by root."""
+    return f"chown -h root {shlex.join(paths)} && chmod go-w,-t {shlex.join(paths)}"

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from orchestrator.core.hosts.encryption import parse_rules
 from orchestrator.core.hosts.host_facts import LiveMember, member_key
-from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.sockets import parse_address
+from orchestrator.core.hosts.network import parse_address
+from orchestrator.core.hosts.queries import parse_http
 from orchestrator.core.hosts.trust import Trust, parse_certificates
 from orchestrator.etcd.members import (
     ResponseError,

@@ -1,14 +1,14 @@
-"""The values that scripts need to query a host's own member and API server, and a parser for range responses.
-
-Script values are the named parameters that a script below templates/host/ declares in its header.
-"""
+"""Queries of a host's own member and API server: the values that the scripts need, and parsers for the responses."""
 
 from __future__ import annotations
 
-from orchestrator.core.hosts.compression import decompress_output
+import re
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES
@@ -89,3 +89,50 @@ def read_range(stdout: bytes) -> Range:
     if response.status != 200:
         raise ResponseError(f"its response is HTTP {response.status}: {' '.join(response.body.split())[:200]}")
     return parse_range(response.body)
+
+
+@dataclass(frozen=True, slots=True)
+class RawHttpResponse:
+    """An HTTP response. Status 0 means that there was no response. Header names are in lower case."""
+
+    status: int = 0
+    headers: dict[str, str] = field(default_factory=dict)
+    body: str = ""
+
+
+def parse_http(text: str) -> RawHttpResponse:
+    """Parse a response as `curl --include` and `openssl s_client` print it. Any other text gives status 0."""
+    head, _, body = text.replace("\r\n", "\n").partition("\n\n")
+    lines = head.splitlines()
+    match = re.match(r"HTTP/\S+ (\d{3})", lines[0]) if lines else None
+    if not match:
+        return RawHttpResponse()
+    pairs = (line.partition(":") for line in lines[1:])
+    headers = {name.strip().lower(): value.strip() for name, _, value in pairs}
+    return RawHttpResponse(int(match[1]), headers, body)
+
+
+_GZIP_MAGIC, _GZIP_WINDOW = b"\x1f\x8b", 31
+_CHUNK_BYTES = 1 << 10
+"""How much input is decompressed at a time. Deflate expands by at most 1032 to 1, so this gives about a megabyte."""
+
+
+def decompress_output(output: memoryview, max_bytes: int) -> Iterator[bytes]:
+    """Yield in small pieces the output that a host has compressed for a slow connection (`lib/maybe_gzip.sh`).
+
+    Plain output, from a host without gzip, is passed through.
+    Raises ``ResponseError`` if the output is damaged or expands to more than ``max_bytes``.
+    """
+    is_compressed, decompressor, done_bytes = output[:2] == _GZIP_MAGIC, zlib.decompressobj(_GZIP_WINDOW), 0
+    for start in range(0, len(output), _CHUNK_BYTES):
+        chunk = output[start : start + _CHUNK_BYTES]
+        try:
+            piece = decompressor.decompress(chunk) if is_compressed else bytes(chunk)
+        except zlib.error as error:
+            raise ResponseError(f"its response is damaged: {error}") from error
+        done_bytes += len(piece)
+        if done_bytes > max_bytes:
+            raise ResponseError(f"its response has more than {max_bytes >> 20} MiB")
+        yield piece
+        if decompressor.eof:
+            return

@@ -6,7 +6,7 @@ import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, parse_certificates
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"

@@ -9,8 +9,7 @@ from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import APPLY_PATCH, MERGE_PATCH, ApiRequest, ApiResponse
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
-from orchestrator.kubernetes.api_groups import api_resource
-from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey, api_resource
 
 Json = Any
 

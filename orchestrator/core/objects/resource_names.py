@@ -1,14 +1,14 @@
-"""Translate between the resource names that kubectl uses and those in etcd's keys."""
+"""Translate kubectl's resource names to and from those in etcd's keys, and parse its label selectors."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.api_groups import api_resource
-from orchestrator.kubernetes.registry import OTHER_KEYS, ObjectKey
+from orchestrator.kubernetes.registry import OTHER_KEYS, ObjectKey, api_resource
 
 RESOURCE_ALIASES = {
     "cm": "configmaps",
@@ -93,3 +93,35 @@ def kubectl_resource(key: ObjectKey) -> str:
 def kubectl_name(key: ObjectKey) -> str:
     """Return the object's resource and name for a message, such as `configmaps shop/prices`."""
     return f"{kubectl_resource(key)} {key.full_name}"
+
+
+LabelSelector = Callable[[Mapping[str, str]], bool]
+"""A function that takes an object's labels and returns whether they match."""
+
+_NAME = r"[A-Za-z0-9][-A-Za-z0-9_./]*"
+_TERM = re.compile(
+    rf"\s*(?:(?P<negation>!?)\s*(?P<bare_name>{_NAME})"
+    rf"|(?P<name>{_NAME})\s*(?:(?P<operator>==?|!=)\s*(?P<value>[-A-Za-z0-9_.]*)"
+    rf"|\s(?P<set_operator>in|notin)\s*\((?P<values>[-A-Za-z0-9_.,\s]*)\)))\s*"
+)
+
+
+def parse_selector(text: str) -> LabelSelector:
+    """Parse a label selector, such as `app=web,tier!=db,zone in (a,b),!old`, into a test of an object's labels.
+
+    An empty selector matches every object. Raises UsageError if the selector is invalid.
+    """
+    terms = [_compile_term(part, text) for part in re.split(r",(?![^(]*\))", text)] if text.strip() else []
+    return lambda labels: all(term(labels) for term in terms)
+
+
+def _compile_term(part: str, text: str) -> LabelSelector:
+    match = _TERM.fullmatch(part)
+    if not match:
+        raise UsageError(f"invalid selector {text!r} (expected for example app=web,tier!=db)")
+    if name := match["bare_name"]:
+        must_exist = not match["negation"]
+        return lambda labels: (name in labels) is must_exist
+    values = {value.strip() for value in match["values"].split(",")} if match["set_operator"] else {match["value"]}
+    must_match = match["set_operator"] == "in" or match["operator"] in ("=", "==")
+    return lambda labels: (labels.get(match["name"]) in values) is must_match

@@ -22,8 +22,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.network import is_loopback, url_host, url_port
-from orchestrator.core.hosts.static_pods import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase

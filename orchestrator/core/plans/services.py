@@ -13,9 +13,8 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import api_addresses, peer_address, url_port
+from orchestrator.core.hosts.network import api_addresses, peer_address, socket_pattern, url_port
 from orchestrator.core.hosts.queries import client_values
-from orchestrator.core.hosts.sockets import socket_pattern
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Order, Probe, Step

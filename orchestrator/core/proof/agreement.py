@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.queries import parse_http
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.proof.restored import (
     explain_no_response,

@@ -19,7 +19,7 @@ from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.text import join_names
 from orchestrator.errors import NextStep, suggest_external
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.api_groups import api_resource
+from orchestrator.kubernetes.registry import api_resource
 
 
 class ApiFailure(Frozen):

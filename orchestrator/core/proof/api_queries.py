@@ -19,7 +19,7 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import printable, to_int
 from orchestrator.core.timeouts import COUNT_OBJECTS_S, RENEWAL_S
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.api_groups import NOT_SERVED, api_resource
+from orchestrator.kubernetes.registry import NOT_SERVED, api_resource
 
 API_READY_SCRIPT = "api/is_ready.sh"
 """The script with which a plan waits for an API server. The queries here reuse its port and addresses."""

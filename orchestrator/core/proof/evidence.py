@@ -17,8 +17,7 @@ from enum import StrEnum
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.queries import NameBudget, client_values, peer_values
+from orchestrator.core.hosts.queries import NameBudget, client_values, parse_http, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTER_LEASES, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts

@@ -10,7 +10,7 @@ import json
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.queries import parse_http
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe
 from orchestrator.core.model.proof import RestoredState

@@ -15,8 +15,8 @@ from orchestrator.core.text import pluralize, strip_controls, to_int
 from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.api_groups import api_resource
 from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.registry import api_resource
 
 ETCD_CLIENT_URL = "unix://client:0"
 """The URL of the temporary etcd: a Unix socket named `client:0` in the rehearsal's working directory."""

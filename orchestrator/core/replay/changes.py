@@ -9,9 +9,8 @@ from enum import StrEnum
 
 from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.core.replay.timeline import find_resource
-from orchestrator.kubernetes.api_groups import NOT_SERVED
-from orchestrator.kubernetes.deletion import is_being_deleted
-from orchestrator.kubernetes.registry import ObjectKey, parse_key
+from orchestrator.kubernetes.fields import is_being_deleted
+from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, parse_key
 
 NAMESPACES = "namespaces"
 _ROUTINE_RESOURCES = frozenset(("leases", "events", *NOT_SERVED))

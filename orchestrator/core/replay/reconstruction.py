@@ -19,7 +19,7 @@ from orchestrator.etcd import keyspace
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import KeyVersion, decode_version, revision_key, split_entry
 from orchestrator.etcd.snapshot import ParsedSnapshot
-from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
+from orchestrator.kubernetes.fields import is_being_deleted, without_deletion_mark
 from orchestrator.kubernetes.registry import parse_key
 
 LOST_VALUE = b""

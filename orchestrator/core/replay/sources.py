@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Sequence, Set
 from dataclasses import dataclass
 from enum import IntEnum
 
-from orchestrator.core.hosts.compression import decompress_output
 from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.text import format_utc, pluralize, to_int
 from orchestrator.etcd.members import ResponseError

@@ -18,8 +18,7 @@ from orchestrator.core.objects.resource_names import kubectl_resource, resolve_r
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_point
-from orchestrator.kubernetes.deletion import is_being_deleted
-from orchestrator.kubernetes.fields import ObjectError, encryption_key_name
+from orchestrator.kubernetes.fields import ObjectError, encryption_key_name, is_being_deleted
 from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
 

@@ -12,8 +12,7 @@ from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc, pluralize, printable
 from orchestrator.frozen import Document, Frozen
-from orchestrator.kubernetes.api_groups import NOT_SERVED
-from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey
 
 _USUALLY_OWNED = ("controllerrevisions", "endpoints", "endpointslices", "jobs", "pods", "replicasets")
 """Controllers delete these routinely, and also when their owner is deleted. That is rarely the deletion to undo."""

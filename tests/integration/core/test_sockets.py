@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.hosts.sockets import socket_pattern
+from orchestrator.core.hosts.network import socket_pattern
 
 
 def pattern_matches(family: socket.AddressFamily, address: str, pattern_for: tuple[str, int | None]) -> bool:

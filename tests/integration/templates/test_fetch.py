@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.hosts.http import RawHttpResponse, parse_http
+from orchestrator.core.hosts.queries import RawHttpResponse, parse_http
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.proof.judges import read_restore_output
 from orchestrator.core.proof.restored import RestoreOutput

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks.diagnosis import diagnose
-from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.parse_member import parse_live_member
+from orchestrator.core.hosts.queries import parse_http
 from orchestrator.etcd.members import parse_hash_kv
 from tests.integration.templates.host import peer_values, volume_values
 from tests.support import builders, snapshots

@@ -9,13 +9,13 @@ from pathlib import Path
 from orchestrator.core.checks.node import check_start_requirements
 from orchestrator.core.checks.trust import check_certificate_expiry
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.start_requirements import (
     KUBELET_KUBECONFIG,
     format_requirements,
     qualified_image_name,
     read_start_requirements,
 )
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Severity
 from tests.integration.templates.host import FakeHost

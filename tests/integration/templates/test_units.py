@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.hosts.sockets import socket_pattern
+from orchestrator.core.hosts.network import socket_pattern
 from tests.integration.templates.host import OTHER_RUN, RUN, FakeHost, ScriptResult
 from tests.integration.templates.open_database import locked_database
 

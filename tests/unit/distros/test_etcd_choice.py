@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, manifest_names
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from tests.unit.distros.kubeadm_host import manifest, read
 from tests.unit.distros.pods import MANIFEST_DIR, part
 

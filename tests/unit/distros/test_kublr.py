@@ -15,7 +15,7 @@ from orchestrator.distros.control_kublr import KublrControlPlane
 from orchestrator.distros.control_pods import StaticPodControlPlane
 from orchestrator.distros.control_units import SystemdControlPlane
 from orchestrator.distros.etcd_kublr import KublrEtcd
-from orchestrator.distros.etcd_pod_or_unit import PodOrUnitEtcd
+from orchestrator.distros.etcd_pod import PodOrUnitEtcd
 from orchestrator.distros.etcd_unit import SystemdEtcd
 from orchestrator.distros.pair import ComposedDistro
 from tests.support.builders import inventory, masters

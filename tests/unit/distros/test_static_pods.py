@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent, StaticPod, manifest_names
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, manifest_names
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.static_pods import read_pods
 from tests.unit.distros.pods import MANIFEST_DIR, part, pod_facts

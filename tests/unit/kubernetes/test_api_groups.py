@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH
-from orchestrator.kubernetes.api_groups import api_resource
+from orchestrator.kubernetes.registry import api_resource
 from tools.schema.__main__ import format_table
 
 NEVER_STORED = {

@@ -5,8 +5,7 @@ import json
 import cbor2
 import pytest
 
-from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
-from orchestrator.kubernetes.fields import CBOR_PREFIX
+from orchestrator.kubernetes.fields import CBOR_PREFIX, is_being_deleted, without_deletion_mark
 from tests.support.wal import sample_object
 
 MARKED = {"metadata": {"name": "a", "deletionTimestamp": "2030-01-31T14:00:00Z", "deletionGracePeriodSeconds": 0}}

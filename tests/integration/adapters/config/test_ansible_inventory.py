@@ -17,7 +17,7 @@ from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import DraftHost
-from orchestrator.distros.installers import guess_from_ansible
+from orchestrator.distros.recognition import guess_from_ansible
 
 INI = """\
 lonely ansible_host=127.0.0.99

@@ -10,6 +10,7 @@ from pathlib import Path
 import asyncssh
 import pytest
 
+from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh import connection as ssh_line
 from orchestrator.adapters.ssh import known_hosts
 from orchestrator.adapters.ssh import pool as ssh
@@ -17,7 +18,6 @@ from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
-from orchestrator.adapters.text_decoding import read_lines
 from orchestrator.core.inventory.declared import Policies, Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.adapters.ssh.connection import SshError
-from orchestrator.adapters.ssh.ready_shells import ReadyShells
+from orchestrator.adapters.ssh.sessions import ReadyShells
 from orchestrator.core.model.outcome import Failure
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.core.checks.etcd_endpoints import check_foreign_clients
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.sockets import parse_address
+from orchestrator.core.hosts.network import parse_address
 from orchestrator.core.model.finding import Finding, Severity
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 

@@ -7,8 +7,7 @@ import pytest
 from orchestrator.core.checks import check_all
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import Kubelet, parse_kubelet
-from orchestrator.core.hosts.static_pods import ControlPlaneComponent
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, Kubelet, parse_kubelet
 from orchestrator.core.hosts.trust import Certificate, StartRequirements
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.services import managed_units

@@ -8,8 +8,7 @@ import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, hosts_file_block, missing_names, peer_names
-from orchestrator.core.hosts.network import is_address, peer_address, peer_addresses, url_host, url_port
-from orchestrator.core.hosts.sockets import socket_pattern
+from orchestrator.core.hosts.network import is_address, peer_address, peer_addresses, socket_pattern, url_host, url_port
 from orchestrator.core.inventory.inventory import Host
 from tests.support.builders import altered, inventory, masters
 

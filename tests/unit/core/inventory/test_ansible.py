@@ -13,7 +13,7 @@ from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.file_kinds import is_ansible
 from orchestrator.core.inventory.values import Login
-from orchestrator.distros.installers import guess_from_ansible
+from orchestrator.distros.recognition import guess_from_ansible
 from orchestrator.errors import UsageError
 
 INI = """

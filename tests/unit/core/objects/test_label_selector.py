@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.core.objects.label_selector import parse_selector
+from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.errors import UsageError
 
 LABELS = {"app": "web", "example.com/tier": "front", "empty": ""}

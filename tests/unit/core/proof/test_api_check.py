@@ -23,7 +23,7 @@ from orchestrator.core.proof.api_queries import (
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind, StaleObject
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import RunResult
-from orchestrator.kubernetes.api_groups import api_resource
+from orchestrator.kubernetes.registry import api_resource
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.screens import Printed

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.http import RawHttpResponse, parse_http
+from orchestrator.core.hosts.queries import RawHttpResponse, parse_http
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe, Query
