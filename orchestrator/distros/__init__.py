@@ -12,16 +12,15 @@ from orchestrator.distros.control_units import SystemdControlPlane
 from orchestrator.distros.etcd_kublr import KublrEtcd
 from orchestrator.distros.etcd_pod import PodOrUnitEtcd
 from orchestrator.distros.etcd_unit import SystemdEtcd
-from orchestrator.distros.pair import ComposedDistro
 
-KUBLR = ComposedDistro(
+KUBLR = Distro(
     KublrEtcd(),
     KublrControlPlane(),
     new_master_instructions="let Kublr set up the machine first",
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
 )
-KUBEADM = ComposedDistro(
+KUBEADM = Distro(
     PodOrUnitEtcd(),
     StaticPodControlPlane(),
     renewal=("kubeadm", "certs", "renew", "all"),
@@ -32,11 +31,11 @@ KUBEADM = ComposedDistro(
         'upload-certs --upload-certs | tail -n 1)"'
     ),
 )
-SYSTEMD = ComposedDistro(
+SYSTEMD = Distro(
     SystemdEtcd(),
     SystemdControlPlane(),
     new_master_instructions=(
         "install etcd there first, with its unit, its certificates and an `initial-cluster` that lists it"
     ),
 )
-DISTROS: dict[str, Distro] = {"kublr": KUBLR, "kubeadm": KUBEADM, "systemd": SYSTEMD}
+DISTROS = {"kublr": KUBLR, "kubeadm": KUBEADM, "systemd": SYSTEMD}

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.completion import runtime_unit
-from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.distro import Controllers, service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES
 from orchestrator.core.inventory.inventory import Host
@@ -20,6 +20,7 @@ from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
+from orchestrator.distros.static_pods import with_static_pods
 
 AGENT_CONFIG_DIR = "/etc/kublr"
 """The directory of the agent's configuration."""
@@ -37,6 +38,7 @@ class KublrControlPlane:
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Record the API server's settings in ``host_facts``, and report services that a restore cannot stop."""
+        host_facts = with_static_pods(host, host_facts, facts)
         # Every master has an API server, even if it is not recognized in the vendor's pod.
         api = replace(read_api(host_facts.pods), is_installed=True)
         return replace(
@@ -47,18 +49,18 @@ class KublrControlPlane:
 
     def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the units of Kublr's agent and then kubelet. The agent stops first, or it would restart kubelet."""
-        return ((common.service_name(host.units.kublr),), (common.service_name(host.units.kubelet),))
+        return ((service_name(host.units.kublr),), (service_name(host.units.kubelet),))
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return Docker's units, or nothing for a runtime whose containers outlive its unit."""
         if host.units.runtime in CRI_RUNTIMES:
             return ()
         # Docker's socket would start Docker again.
-        return ((host.units.runtime_socket, common.service_name(host.units.runtime)),)
+        return ((host.units.runtime_socket, service_name(host.units.runtime)),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that starts and stops the static pods, which is kubelet's."""
-        return common.service_name(host.units.kubelet)
+        return service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing: the manifests stay in place, because kubelet is stopped."""
@@ -66,8 +68,8 @@ class KublrControlPlane:
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the agent's and kubelet's configuration and units."""
-        units = host_files.unit_paths(host, common.service_name(host.units.kublr))
-        return (AGENT_CONFIG_DIR, *units, *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)))
+        units = host_files.unit_paths(host, service_name(host.units.kublr))
+        return (AGENT_CONFIG_DIR, *units, *host_files.kubelet_paths(host, service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> None:
         """Return None, because the API server starts together with etcd."""
@@ -89,7 +91,7 @@ def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     elif runtime not in CRI_RUNTIMES:
         yield from _check_docker(host, facts, runtime)
     yield from common.missing_unit_findings(
-        host, facts, common.service_name(host.units.kublr), common.service_name(host.units.kubelet)
+        host, facts, service_name(host.units.kublr), service_name(host.units.kubelet)
     )
 
 

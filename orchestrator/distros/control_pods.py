@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.distro import Controllers, move_manifests_script, service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
@@ -19,6 +19,7 @@ from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
+from orchestrator.distros.static_pods import with_static_pods
 
 
 class StaticPodControlPlane:
@@ -33,7 +34,8 @@ class StaticPodControlPlane:
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Record the API server's settings in ``host_facts``, and report a missing kubelet or missing manifests."""
-        kubelet = common.service_name(host.units.kubelet)
+        host_facts = with_static_pods(host, host_facts, facts)
+        kubelet = service_name(host.units.kubelet)
         if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
             return replace(host_facts, api=read_api(()))  # this host runs only etcd
         missing = common.missing_unit_findings(host, host_facts, kubelet)
@@ -49,11 +51,11 @@ class StaticPodControlPlane:
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return kubelet's unit."""
-        return ((common.service_name(host.units.kubelet),),)
+        return ((service_name(host.units.kubelet),),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that starts and stops the static pods, which is kubelet's."""
-        return common.service_name(host.units.kubelet)
+        return service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return the manifest file names of the controllers and the API server."""
@@ -64,22 +66,20 @@ class StaticPodControlPlane:
         referenced = (
             path for pod in facts.pods if pod.component for path in host_files.input_files_in_flags(pod.flags)
         )
-        return (*referenced, *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)))
+        return (*referenced, *host_files.kubelet_paths(host, service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the API server's manifest back, or None if the host has none."""
         files = manifest_names(facts.pods, ControlPlaneComponent.API_SERVER)
         if not files:
             return None
-        script = common.move_manifests_script("api/start.sh", host, run, *files)
-        return script.model_copy(
-            update={"values": {**script.values, "kubelet": common.service_name(host.units.kubelet)}}
-        )
+        script = move_manifests_script("api/start.sh", host, run, *files)
+        return script.model_copy(update={"values": {**script.values, "kubelet": service_name(host.units.kubelet)}})
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the controllers' manifests back, or None if the host has none."""
         files = manifest_names(facts.pods, *CONTROLLERS)
-        return common.move_manifests_script("api/controllers.sh", host, run, *files) if files else None
+        return move_manifests_script("api/controllers.sh", host, run, *files) if files else None
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return the controllers among the host's static pods."""

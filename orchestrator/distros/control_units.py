@@ -9,7 +9,7 @@ import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.distro import Controllers, service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
@@ -17,6 +17,7 @@ from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
 from orchestrator.distros.settings import build_api_server_facts, extract_flags
+from orchestrator.distros.static_pods import with_static_pods
 from orchestrator.distros.unit import read_service
 
 
@@ -28,12 +29,13 @@ class SystemdControlPlane:
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the API server's unit, as an input for the fact script `observe/host.sh`."""
-        return {"api_unit": common.service_name(host.units.api_server)}
+        return {"api_unit": service_name(host.units.api_server)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the API server to ``host_facts``, with findings if its unit is missing or starts something else."""
+        host_facts = with_static_pods(host, host_facts, facts)
         service = read_service("api", facts)
-        argv, api_flags, unit = service.argv, extract_flags(service.argv), common.service_name(host.units.api_server)
+        argv, api_flags, unit = service.argv, extract_flags(service.argv), service_name(host.units.api_server)
         server = common.with_port(build_api_server_facts(api_flags), dict(api_flags).get("secure-port", ""))
         missing = common.missing_unit_findings(host, host_facts, unit) if host.role is Role.API else ()
         api = replace(server, is_installed=common.has_usable_unit(host_facts, unit))
@@ -47,13 +49,11 @@ class SystemdControlPlane:
 
     def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the controllers' units and then the API server's unit; nothing for a worker."""
-        return (
-            () if host.role is Role.WORKER else (_controller_units(host), (common.service_name(host.units.api_server),))
-        )
+        return () if host.role is Role.WORKER else (_controller_units(host), (service_name(host.units.api_server),))
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return kubelet's unit for a worker, and nothing for other hosts."""
-        return ((common.service_name(host.units.kubelet),),) if host.role is Role.WORKER else ()
+        return ((service_name(host.units.kubelet),),) if host.role is Role.WORKER else ()
 
     def pod_supervisor_unit(self, host: Host) -> str:
         """Return the unit that stops the static pods: an empty string, because no component is a static pod."""
@@ -65,18 +65,16 @@ class SystemdControlPlane:
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
         """Return the paths of the units, of the files that they refer to, and of kubelet's configuration."""
-        units = host_files.unit_paths(host, common.service_name(host.units.api_server), *_controller_units(host))
+        units = host_files.unit_paths(host, service_name(host.units.api_server), *_controller_units(host))
         return (
             *facts.referenced_files,
             *units,
-            *host_files.kubelet_paths(host, common.service_name(host.units.kubelet)),
+            *host_files.kubelet_paths(host, service_name(host.units.kubelet)),
         )
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
         """Return the command that starts the API server's unit, or None if the host has none."""
-        return (
-            common.start_units_command(common.service_name(host.units.api_server)) if facts.api.is_installed else None
-        )
+        return common.start_units_command(service_name(host.units.api_server)) if facts.api.is_installed else None
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
         """Return the command that starts the controllers' units, or None if the host has none."""
@@ -101,4 +99,4 @@ def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterat
 
 
 def _controller_units(host: Host) -> tuple[str, ...]:
-    return common.service_name(host.units.controller_manager), common.service_name(host.units.scheduler)
+    return service_name(host.units.controller_manager), service_name(host.units.scheduler)

@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import parse_unsafe_paths, restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host
@@ -69,7 +70,7 @@ class KublrEtcd:
 
         The agent starts kubelet and Docker: the vendor's page says that there is "no need to manually start" them.
         """
-        return common.start_units_command(common.service_name(host.units.kublr))
+        return common.start_units_command(service_name(host.units.kublr))
 
     def specification_query(self, host: Host) -> Script | None:
         """Return the script that prints the agent's cluster specification, which may contain secrets."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host
@@ -53,7 +54,7 @@ class StaticPodEtcd(WithoutAgent):
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts kubelet, which then starts etcd's pod."""
-        return common.start_units_command(common.service_name(host.units.kubelet))
+        return common.start_units_command(service_name(host.units.kubelet))
 
 
 class PodOrUnitEtcd(WithoutAgent):
@@ -67,7 +68,7 @@ class PodOrUnitEtcd(WithoutAgent):
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member to ``host_facts``, or a fault if the host has both a pod and a unit, or neither."""
-        unit, files = common.service_name(host.units.etcd), manifest_names(host_facts.pods, ControlPlaneComponent.ETCD)
+        unit, files = service_name(host.units.etcd), manifest_names(host_facts.pods, ControlPlaneComponent.ETCD)
         if not common.has_usable_unit(host_facts, unit) and not files:
             what = f"no file in {host.paths.manifests} runs etcd, and there is no unit {unit}"
             return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, what)))
@@ -97,5 +98,5 @@ class PodOrUnitEtcd(WithoutAgent):
         Starting kubelet this early is safe, because the API server's manifest is still moved away. It also saves time:
         kubelet is already up when the API server has to start.
         """
-        units = (common.service_name(host.units.etcd), common.service_name(host.units.kubelet))
+        units = (service_name(host.units.etcd), service_name(host.units.kubelet))
         return common.start_units_command(*(unit for unit in units if common.has_usable_unit(facts, unit)))

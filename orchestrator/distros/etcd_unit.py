@@ -15,6 +15,7 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import asdict, replace
 
+from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
 from orchestrator.core.inventory.inventory import Host
@@ -58,11 +59,11 @@ class SystemdEtcd(WithoutAgent):
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
         """Return the name of etcd's unit, as input for `observe/host.sh`."""
-        return {"etcd_unit": common.service_name(host.units.etcd)}
+        return {"etcd_unit": service_name(host.units.etcd)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Read etcd's settings from the script output ``facts`` into ``host_facts``, or record why that fails."""
-        unit = common.service_name(host.units.etcd)
+        unit = service_name(host.units.etcd)
         if missing := common.missing_unit_findings(host, host_facts, unit):
             return replace(host_facts, faults=(*host_facts.faults, *missing))
         service = read_service("etcd", facts)
@@ -94,7 +95,7 @@ class SystemdEtcd(WithoutAgent):
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return the groups of units that are stopped in order. Here, one group holds etcd's unit."""
-        return ((common.service_name(host.units.etcd),),)
+        return ((service_name(host.units.etcd),),)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
         """Return nothing, because etcd is not a static pod."""
@@ -105,12 +106,12 @@ class SystemdEtcd(WithoutAgent):
         return (
             *host_files.member_tls_paths(facts),
             *facts.referenced_files,
-            *host_files.unit_paths(host, common.service_name(host.units.etcd)),
+            *host_files.unit_paths(host, service_name(host.units.etcd)),
         )
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
         """Return the command that starts etcd's unit without waiting for it."""
-        return common.start_units_command(common.service_name(host.units.etcd))
+        return common.start_units_command(service_name(host.units.etcd))
 
 
 def _member_config(host: Host, service: Service, facts: Mapping[str, str], unit: str) -> EtcdConfig:

@@ -9,6 +9,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Iterator
 
+from orchestrator.core.hosts.distro import MEMBER_ROLES, Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.settings import FlagPairs
@@ -27,6 +28,12 @@ _KUBELET_CONFIG_FILES = ("config.yaml", "instance-config.yaml", "kubeadm-flags.e
 Source: Kubernetes documentation, "Configuring each kubelet in your cluster using kubeadm".
 """
 _CLUSTER_DIRECTORY = re.compile("etcd|kube")
+
+
+def config_paths(distro: Distro, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    """Return the files and directories that are needed to rebuild this host. Some may not exist."""
+    etcd = distro.etcd.config_paths(host, facts) if host.role in MEMBER_ROLES else ()
+    return with_cluster_directories((*etcd, *distro.control.config_paths(host, facts)), facts)
 
 
 def unit_paths(host: Host, *units: str) -> tuple[str, ...]:

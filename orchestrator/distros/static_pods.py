@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.network import url_ports
 from orchestrator.core.inventory.inventory import Host
@@ -40,6 +41,11 @@ def etcd_config_texts(facts: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each file that may be the configuration of an etcd pod, by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("pod_config_"))
     return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
+
+
+def with_static_pods(host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    pods, findings = read_pods(host, facts)
+    return replace(host_facts, pods=pods, faults=findings)
 
 
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:

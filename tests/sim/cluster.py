@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cache
 
 from orchestrator.core.checks.bump import AUTO_REVISIONS
+from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import LateMaster
@@ -18,7 +19,6 @@ from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.summary import binding_facts, restored_members
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBLR
-from orchestrator.distros.pair import ComposedDistro
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.sim.history import OLD, MemberHistory, to_file
@@ -61,7 +61,7 @@ def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INV
     return world
 
 
-class SimDistro(ComposedDistro):
+class SimDistro(Distro):
     """Kublr for the simulation. A host reports only its claim, hold and attempts; other facts are as planned."""
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:

@@ -26,6 +26,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_size, strip_controls, truncate_list
+from orchestrator.distros.host_files import config_paths
 from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
 from orchestrator.ports import BackupStore
@@ -50,7 +51,7 @@ async def store_secrets_archive(
     hosts = cluster.inventory.hosts_to_stop
     cluster.reporter.note(f"reading configuration, certificates and keys of {', '.join(host.name for host in hosts)}")
     directories = {
-        host.name: cluster.distro.config_paths(host, facts_by_host[host.name])
+        host.name: config_paths(cluster.distro, host, facts_by_host[host.name])
         for host in hosts
         if host.name in facts_by_host
     }
@@ -83,7 +84,7 @@ async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
 
     Return None if the distribution has no agent, or if the agent fails.
     """
-    script = cluster.distro.specification_query(cluster.inventory.host(host))
+    script = cluster.distro.etcd.specification_query(cluster.inventory.host(host))
     if script is None:
         return None
     output = await cluster.query(host, script)

@@ -39,7 +39,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     )
     refusals.refuse_claimed(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
-    aided = cluster.distro.aided
+    aided = cluster.distro.etcd.aided
     join_findings = tuple(
         apply_overrides(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided)
     )
@@ -98,7 +98,7 @@ async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:
 
     This is only for information: the join has already verified the new member without the agent.
     """
-    if not cluster.distro.aided:
+    if not cluster.distro.etcd.aided:
         return
     (data,) = (fact.data for fact in plan.facts if fact.host == host)
     try:

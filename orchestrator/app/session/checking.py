@@ -144,7 +144,7 @@ def resolve_strategy(cluster: Cluster, name: str) -> StrategyName:
     With "aided", the distribution's own agent restores the data. With "manual", etcd's restore tool does. Raises
     UsageError if the distribution does not support the strategy.
     """
-    aided = cluster.distro.aided
+    aided = cluster.distro.etcd.aided
     match name or ("aided" if aided else "manual"):
         case "aided" if aided:
             return "aided"

@@ -137,7 +137,7 @@ async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: 
 
     ``run`` names the working directory on the host. Raises SnapshotJobError.
     """
-    script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
+    script = cluster.distro.etcd.take_snapshot(cluster.inventory.host(facts.host), facts)
     async with remote_snapshot_job(cluster, facts, run) as job:
         await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
         return await job.download(spool, name)

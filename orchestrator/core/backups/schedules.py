@@ -162,7 +162,7 @@ def render_schedule_files(
     files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
     for index, host in enumerate(chosen):
         cluster, facts, offset_s = inventory.cluster, facts_by_host[host.name], index * settings.period_s // len(chosen)
-        snapshot_script = distro.take_snapshot(host, facts)
+        snapshot_script = distro.etcd.take_snapshot(host, facts)
         values = _common_values(host, cluster, settings) | {
             "calendar": on_calendar(settings.period_s, offset_s),
             "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),

@@ -1,21 +1,34 @@
-"""The interface of a Kubernetes distribution.
+"""A distribution as a pair of independent parts: how etcd is installed, and how the control plane is installed.
 
-An implementation does no I/O. It builds the commands for a host, and parses their output into facts.
+kubespray, for example, runs etcd as a unit and the API servers as static pods. The package ``distros`` implements the
+parts. They do no I/O: they build the commands for a host, and parse their output into facts.
 
-Some distributions have a vendor's agent: a service on each master that manages etcd and can restore its data on
-request. A restore that relies on the agent is called "aided". The parameter ``run`` is always the id of the restore, or
-similar operation, that is being planned.
+A host's facts come from two read-only scripts. The first query, `observe/host.sh`, finds out how etcd and the control
+plane are installed. The second query examines the data volume that the first one found.
+
+An agent is a vendor's service that manages etcd and can restore its data on request; only Kublr has one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from types import MappingProxyType
 from typing import Protocol
 
+from orchestrator.core import timeouts
+from orchestrator.core.hosts import parse_host
+from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_unit
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
+from orchestrator.core.hosts.queries import client_values, peer_values
+from orchestrator.core.hosts.start_requirements import format_requirements, qualified_image_name
+from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.script_header import ScriptValues
+
+MEMBER_ROLES = (Role.MASTER, Role.LEFT_OUT)
+"""The roles of the hosts on which an etcd member is installed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,108 +44,45 @@ class Controllers:
     units: tuple[str, ...] = ()
 
 
-class Distro(Protocol):
-    """One way of installing etcd, the API server and the service that supervises them."""
+class EtcdSetup(Protocol):
+    """How etcd is installed on a master."""
 
-    @property
-    def aided(self) -> bool:
-        """Whether the distribution has an agent that can restore etcd on request."""
+    aided: bool
+    """Whether the `aided` strategy, in which a vendor's agent restores, is available. A plan need not use it."""
+
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
+        """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
 
-    @property
-    def default_units(self) -> Mapping[str, str]:
-        """The unit names that differ from the general defaults, by inventory key. The inventory overrides them."""
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Return ``host_facts`` with the member added, or with faults that explain why it cannot be read."""
         ...
 
-    @property
-    def allows_separate_api_hosts(self) -> bool:
-        """Whether API servers may run on hosts that have no etcd member."""
-        ...
+    def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return the systemd units that run only etcd. A restore stops these units and keeps them stopped.
 
-    @property
-    def restart_ends_pods(self) -> bool:
-        """Whether restarting a worker's services is expected to stop its containers, as restarting Docker does."""
-        ...
-
-    @property
-    def controller_ports(self) -> tuple[int, ...]:
-        """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
-        ...
-
-    @property
-    def new_master_instructions(self) -> str:
-        """Instructions for turning a blank machine into a master, worded as the end of a sentence for the operator.
-
-        `{new}` stands for the new machine's name, and `{other}` for the name of a healthy master.
+        The units of one group are stopped by one command, and the groups are stopped in order.
         """
         ...
 
-    def host_query(self, host: Host) -> Script:
-        """Return the first query, which gathers all facts that need no prior knowledge of the host."""
-        ...
-
-    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
-        """Parse the output of ``host_query``.
-
-        The result has no facts about the data volume yet, and its ``faults`` list what could not be read.
-        ``clock_offset_s`` is how far the host's clock is ahead of the laptop's.
-        """
-        ...
-
-    def volume_query(self, host: Host, facts: HostFacts) -> Script | None:
-        """Return the second query, which examines the directory that holds etcd's data (the data volume).
-
-        Return None if the first query found no data volume.
-        """
-        ...
-
-    def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
-        """Return ``host_facts`` completed with ``facts``, which is the output of ``volume_query``."""
-        ...
-
-    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the units to stop before etcd, as groups in stop order. The units of a group are stopped together."""
-        ...
-
-    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the units to stop with or after etcd, as groups in stop order."""
-        ...
-
-    def remove_api_manifests(self, host: Host, facts: HostFacts, run: str) -> Script | None:
-        """Return the script that stops the static pods of the API server and controllers, or None if none is needed.
-
-        The script moves their manifests out of kubelet's directory, into a directory that is named after ``run``.
-        """
-        ...
-
-    def remove_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
-        """Return the script that moves etcd's manifest out of kubelet's directory, or None if none is needed."""
-        ...
-
-    def pod_supervisor_unit(self, host: Host) -> str:
-        """Return the unit that stops the containers of static pods, or an empty string if systemd stops everything."""
-        ...
-
-    def restore_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
-        """Return the script that moves etcd's manifest back before any unit starts, or None if it was not moved."""
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file names of etcd's manifests that a restore moves away and back."""
         ...
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the configuration, certificates and keys that are needed to rebuild this host.
+        """Return the paths of etcd's configuration, certificates and keys. Some may not exist."""
+        ...
 
-        Some of the files and directories may not exist.
-        """
+    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts etcd, directly or through a supervising unit. It does not wait."""
         ...
 
     def specification_query(self, host: Host) -> Script | None:
-        """Return the script that prints the cluster specification of a vendor's agent, or None without an agent.
-
-        The specification may contain secrets.
-        """
+        """Return the script that prints the agent's cluster specification, which may contain secrets, or None."""
         ...
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that saves a snapshot of this host's member, as a safeguard before a restore."""
+        """Return the script that saves a snapshot of a running member's current data, before a restore."""
         ...
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
@@ -140,31 +90,206 @@ class Distro(Protocol):
         ...
 
     def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
-        """Return the title and script of the plan step that makes the vendor's agent replace a member.
+        """Return the title and script of the step in which the agent wipes this member and joins it again.
 
-        The agent discards the member's data and adds the member to the cluster again. The script exits without waiting
-        for the agent to finish.
+        The script exits without waiting for the agent to finish.
         """
         ...
 
-    def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
-        """Return the command that starts etcd, and does not wait until etcd is up.
 
-        If one unit starts the whole control plane, including etcd, the command starts that unit.
+class ControlPlaneSetup(Protocol):
+    """How the API server, controller-manager and scheduler are installed."""
+
+    allows_separate_api_hosts: bool
+    """Whether API servers may run on hosts that have no etcd member."""
+
+    controller_ports: tuple[int, ...]
+    """The ports that must be closed before controller-manager and scheduler count as stopped.
+
+    Empty if stopping a unit ends both processes, because the unit's state then shows that they have stopped.
+    """
+
+    def fact_script_inputs(self, host: Host) -> ScriptValues:
+        """Return the values that `observe/host.sh` needs to find this host's API server."""
+        ...
+
+    def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Return ``host_facts`` with the static pods and the API server added, and findings for what is missing."""
+        ...
+
+    def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return the groups of units to stop before etcd, in stop order."""
+        ...
+
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return the control plane's groups of units to stop in the same phase as etcd, in stop order.
+
+        The result excludes etcd's own units. ``Distro`` stops those first.
         """
+        ...
+
+    def pod_supervisor_unit(self, host: Host) -> str:
+        """Return kubelet's unit if kubelet is what stops the static pods, otherwise an empty string."""
+        ...
+
+    def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file names of the control plane's manifests that a restore moves away and back."""
+        ...
+
+    def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the control plane's configuration, certificates and keys. Some may not exist."""
         ...
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
-        """Return the command that starts the API server, or None if the API server starts together with etcd.
+        """Return the command that starts the API server, or None if it starts together with etcd.
 
         The command runs after the members have been verified to hold the snapshot's data.
         """
         ...
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
-        """Return the command that starts controller-manager and scheduler, or None if they start with etcd."""
+        """Return the command that starts controller-manager and scheduler, or None if they start together with etcd."""
         ...
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return how the host runs controller-manager and scheduler."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class Distro:
+    """The two parts of a distribution, and what depends on both.
+
+    Attributes:
+        new_master_instructions: The end of a sentence that tells the operator how to turn a blank machine into a
+            master. `{new}` stands for that machine's name, and `{other}` for the name of a healthy master.
+        default_units: The unit names that differ from the general defaults, by inventory key. The inventory overrides
+            them.
+        restart_ends_pods: Whether restarting a worker's services is expected to stop its containers, as restarting
+            Docker does.
+        renewal: The command that renews the control plane's certificates; empty if there is none.
+    """
+
+    etcd: EtcdSetup
+    control: ControlPlaneSetup
+    new_master_instructions: str
+    default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    restart_ends_pods: bool = False
+    renewal: tuple[str, ...] = ()
+
+    @property
+    def allows_separate_api_hosts(self) -> bool:
+        """Whether API servers may run on hosts that have no etcd member."""
+        return self.control.allows_separate_api_hosts
+
+    def host_query(self, host: Host) -> Script:
+        """Return the first query. It skips etcd on hosts without a member, and the control plane on workers."""
+        # This query runs before the host's container runtime is known, and again afterwards. Before a plan from a file
+        # is executed, the facts that it was made from are compared with fresh ones, so both queries must list the same
+        # units. A CRI runtime, such as containerd, is therefore always queried as if it were Docker.
+        docker = host.units.model_copy(update={"runtime": DOCKER})
+        probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
+        units = tuple(
+            unit
+            for group in (*self.control.units_stopped_before_etcd(probed), *self.units_stopped_with_etcd(probed))
+            for unit in group
+        )
+        etcd = self.etcd.fact_script_inputs(host) if host.role in MEMBER_ROLES else {}
+        control = self.control.fact_script_inputs(host) if host.role is not Role.WORKER else {}
+        basics = {
+            "state": host.paths.state,
+            "hosts": host.paths.hosts,
+            "kubelet": service_name(host.units.kubelet),
+        }
+        values = {**basics, **etcd, **control, "units": units}
+        return Script(file="observe/host.sh", values=values, timeout_s=timeouts.QUERY_S)
+
+    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
+        """Parse the output of the first query: the machine, its static pods, its API server and its member.
+
+        The result's ``faults`` list what could not be read. ``clock_offset_s`` is how far the host's clock is ahead of
+        the laptop's.
+        """
+        host_facts = parse_host.read_basics(host, facts, clock_offset_s)
+        if host.role is Role.WORKER:
+            return replace(host_facts, restart_ends_pods=self.restart_ends_pods)
+        host_facts = self.control.add_facts(host, host_facts, facts)
+        host_facts = replace(host_facts, renewal=self.renewal if host_facts.pods else ())
+        return self.etcd.add_facts(host, host_facts, facts) if host.role in MEMBER_ROLES else host_facts
+
+    def volume_query(self, host: Host, facts: HostFacts) -> Script | None:
+        """Return the second query, which examines the data volume and what the control plane needs to start.
+
+        For a host that runs only an API server, the query skips the data volume. For other hosts, return None if
+        etcd's configuration is unknown.
+        """
+        etcd = facts.member.config
+        lines = [format_requirements(facts.pods)] if facts.pods else []
+        lines += [f"login {path}" for path in kubeconfig_candidates(host, facts) if facts.api.is_installed]
+        lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
+        # If kubelet's runtime is down, treat it as hung, so that its images count as unknown and not as missing.
+        runtime = runtime_unit(host, facts)
+        is_down = facts.machine.runtimes.get(service_name(runtime), "active") not in ("active", "not-found")
+        unresponsive = (*facts.machine.hung_runtimes, *((runtime,) if is_down else ()))
+        needs = {"needs": "\n".join(lines), "hung": " ".join(unresponsive), "encryption": facts.api.encryption}
+        needs["runtime"] = facts.kubelet.runtime
+        if host.role is Role.API:
+            return Script(
+                file="observe/needs.sh", values={**needs, "shared": facts.api.shared_files}, timeout_s=timeouts.QUERY_S
+            )
+        if etcd is None:
+            return None
+        values: dict[str, str | tuple[str, ...]] = {
+            **peer_values(etcd),
+            **client_values(etcd),
+            **needs,
+            "data": etcd.data,
+            "member": etcd.member_path,
+            "seek": "yes" if etcd.seeks_member else "",
+            "wal": etcd.wal_dir,
+            "image": etcd.image,
+            "full_image": etcd.image and qualified_image_name(etcd.image),
+            "program": etcd.program,
+            "prefix": facts.api.etcd_prefix,
+            "shared": facts.api.shared_files,
+        }
+        return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)
+
+    def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
+        """Return ``host_facts`` completed with the output of the second query."""
+        return parse_host.read_volume(host_facts, facts)
+
+    def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return all groups of units to stop in the same phase as etcd: etcd's own, then the control plane's."""
+        etcd = self.etcd.etcd_units(host) if host.role in MEMBER_ROLES else ()
+        return (*etcd, *self.control.units_stopped_with_etcd(host))
+
+    def remove_api_manifests(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves the manifests of the API server and controllers away, if one is needed."""
+        files = self.control.manifests_to_move(facts)
+        return move_manifests_script("stop/pods.sh", host, run, *files) if files else None
+
+    def remove_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest away, if one is needed."""
+        files = self.etcd.manifests_to_move(facts)
+        return move_manifests_script("down/pods.sh", host, run, *files) if files else None
+
+    def restore_etcd_manifest(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest back before any unit starts, if one is needed."""
+        files = self.etcd.manifests_to_move(facts)
+        return move_manifests_script("start/admit.sh", host, run, *files) if files else None
+
+
+def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:
+    """Return a call of ``script``, which either moves the manifests out of kubelet's directory or moves them back.
+
+    In between, they are kept in a sibling directory whose name ends with ``run``, the id of the restore.
+    """
+    directory = host.paths.manifests
+    values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": manifests}
+    return Script(file=script, values=values, timeout_s=timeouts.SMALL_WRITE_S)
+
+
+def service_name(unit: str) -> str:
+    """Add `.service` to a unit's name if it has no suffix."""
+    return unit if "." in unit else f"{unit}.service"

@@ -79,7 +79,9 @@ class AidedStrategy:
             id=f"{StepName.COMMIT_SCHEDULE}/{master.name}",
             host=master.name,
             title="schedule the restore for the next start of etcd",
-            act=self.distro.schedule_restore(master.host, master.facts, master.snapshot_path, self.snapshot.sha256),
+            act=self.distro.etcd.schedule_restore(
+                master.host, master.facts, master.snapshot_path, self.snapshot.sha256
+            ),
             done_if=probe_one(master, self.in_place_query(master)),  # a power cut may have removed restore.db
             rerunnable=True,
             undo="rename restore.db away",

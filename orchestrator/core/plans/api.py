@@ -42,9 +42,9 @@ class ApiStartPlanner:
         host, facts, stopped_by = machine.host, machine.facts, self.stopped_by or self.run
         if not isinstance(machine, Master):
             yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.stopped_by}, rerunnable=True)
-        if start_api := self.distro.start_api(host, facts, stopped_by):
+        if start_api := self.distro.control.start_api(host, facts, stopped_by):
             yield call_step(StepName.API_START, machine, "start the API server", start_api)
-        controllers = self.distro.start_controllers(host, facts, stopped_by)
+        controllers = self.distro.control.start_controllers(host, facts, stopped_by)
         if controllers and start_api and wait_for_ready:
             yield self._wait_step(machine)
         if controllers:
@@ -60,7 +60,7 @@ class ApiStartPlanner:
 
     def start_step_dir(self, machine: Machine) -> str:
         """Return the directory in which the host records the step that allows its API server to start again."""
-        starts_separately = self.distro.start_api(machine.host, machine.facts, self.run)
+        starts_separately = self.distro.control.start_api(machine.host, machine.facts, self.run)
         return step_dir(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
 
     def _wait_step(self, machine: Machine) -> Step:
@@ -76,7 +76,7 @@ class ApiStartPlanner:
 
     def _ready_query(self, machine: Machine) -> Query:
         """Return a single query for the API server and the controllers, so that it fits into the steps' SSH call."""
-        controllers = self.distro.controllers(machine.host, machine.facts)
+        controllers = self.distro.control.controllers(machine.host, machine.facts)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}
         values: ScriptValues = {
             "starts": self.start_step_dir(machine),

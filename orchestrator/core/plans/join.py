@@ -47,7 +47,7 @@ class JoinPlanner:
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),
         )
-        if self.distro.aided:
+        if self.distro.etcd.aided:
             title = "prove that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
             return (*before, self._agent_phase(), start, self._release_phase())
@@ -81,7 +81,7 @@ class JoinPlanner:
         data = master.etcd.data
         values = {"state": master.state, "run": master.run, "data": data}
         is_replaced = query_script("commit/is_reinitialized.sh", values, "the pod has left a new command-result")
-        title, request = self.distro.replace_member(master.facts)
+        title, request = self.distro.etcd.replace_member(master.facts)
         step = Step(
             id=f"{StepName.COMMIT_REINIT}/{master.name}",
             host=master.name,

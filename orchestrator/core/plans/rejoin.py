@@ -79,7 +79,7 @@ class RejoinPlanner:
         ]
         if return_manifest := self.distro.restore_etcd_manifest(failed.host, failed.facts, failed.run):
             steps.append(call_step(StepName.START_ADMIT, failed, "move etcd's manifest back", return_manifest))
-        start = self.distro.start_etcd(failed.host, failed.facts)
+        start = self.distro.etcd.start_etcd(failed.host, failed.facts)
         steps.append(call_step(StepName.START_SERVICES, failed, "start the member", start))
         steps += [self._promote_step()] if self.joins_as_learner else []
         return make_phase(

@@ -269,7 +269,7 @@ class RestorePlanner:
         )
 
     def _start_action(self, master: Master) -> Script:
-        etcd, start = master.etcd, self.distro.start_etcd(master.host, master.facts)
+        etcd, start = master.etcd, self.distro.etcd.start_etcd(master.host, master.facts)
         values = {"revision": str(self.strategy.expected.revision), "command": start.argv, **peer_values(etcd)}
         return Script(file="start/services.sh", values=values, timeout_s=start.timeout_s, leaves_daemon=True)
 

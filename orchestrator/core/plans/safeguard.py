@@ -29,7 +29,7 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
         id=f"{StepName.SAFEGUARD_TAKE}/{best.name}",
         host=best.name,
         title="take a safety snapshot",
-        act=distro.take_snapshot(best.host, best.facts),
+        act=distro.etcd.take_snapshot(best.host, best.facts),
         rerunnable=True,
     )
     copies = tuple(

@@ -37,7 +37,7 @@ def managed_units(distro: Distro, host: Host) -> tuple[str, ...]:
     """Return all systemd units that a run stops and holds on the host."""
     return tuple(
         unit
-        for group in (*distro.units_stopped_before_etcd(host), *distro.units_stopped_with_etcd(host))
+        for group in (*distro.control.units_stopped_before_etcd(host), *distro.units_stopped_with_etcd(host))
         for unit in group
     )
 
@@ -73,7 +73,9 @@ class ServicePlanner:
         if action := self.distro.remove_api_manifests(machine.host, machine.facts, self.run):
             title = "move the manifests of API server and controllers away, so that kubelet stops them"
             yield self._move_manifests_step(StepName.STOP_PODS, machine, title, action)
-        yield from self._unit_steps(StepName.STOP_UNIT, machine, self.distro.units_stopped_before_etcd(machine.host))
+        yield from self._unit_steps(
+            StepName.STOP_UNIT, machine, self.distro.control.units_stopped_before_etcd(machine.host)
+        )
         seconds = 0 if self.quorum_is_lost else self.stop_timeout_s
         signals = (
             f"SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s" if seconds else "at once, by SIGKILL"
@@ -84,7 +86,7 @@ class ServicePlanner:
             f"stop API server and controllers: {signals}",
             {"port": str(machine.facts.api.port) if machine.facts.api.is_installed else ""},
             seconds,
-            self.distro.pod_supervisor_unit(machine.host),
+            self.distro.control.pod_supervisor_unit(machine.host),
             done_if=probe_one(machine, self.quiet_query(machine)),
         )
 
@@ -130,7 +132,9 @@ class ServicePlanner:
         """Return the step that kills etcd if kubelet, the container runtime or systemd has not stopped it."""
         groups = self.distro.units_stopped_with_etcd(master.host)
         is_withdrawn = self.distro.remove_etcd_manifest(master.host, master.facts, self.run) is not None
-        stopping_unit = groups[0][-1] if groups and not is_withdrawn else self.distro.pod_supervisor_unit(master.host)
+        stopping_unit = (
+            groups[0][-1] if groups and not is_withdrawn else self.distro.control.pod_supervisor_unit(master.host)
+        )
         grace_s = timeouts.IDLE_MEMBER_GRACE_S if self.quorum_is_lost else timeouts.MEMBER_GRACE_S
         title = f"make sure that etcd exits: SIGTERM again after {grace_s} s, SIGKILL after {2 * grace_s} s"
         values = {"member": master.etcd.member_path, **self._supervised_data(master)}
@@ -142,7 +146,7 @@ class ServicePlanner:
         A distribution with an agent runs a script of its own in etcd's container. That script works on the data
         directory, so the container must be stopped as well as etcd.
         """
-        return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
+        return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.etcd.aided else {}
 
     def down_query(self, machine: Machine) -> Script:
         """Return the query that checks that the control plane is down, and that nothing uses etcd's data or ports."""
@@ -199,7 +203,7 @@ class ServicePlanner:
     def _unit_steps(self, name: StepName, machine: Machine, groups: Iterable[tuple[str, ...]]) -> Iterable[Step]:
         present = self.installed_units(machine)
         # systemd would wait 90 s for a hanging process. Do not block if the next step kills that process sooner.
-        kill_follows = name is StepName.STOP_UNIT and not self.distro.pod_supervisor_unit(machine.host)
+        kill_follows = name is StepName.STOP_UNIT and not self.distro.control.pod_supervisor_unit(machine.host)
         stop = ("systemctl", "stop", "--no-block") if kill_follows else ("systemctl", "stop")
         for group in groups:
             if units := tuple(unit for unit in group if unit in present):
@@ -226,7 +230,7 @@ class ServicePlanner:
         """Return the pattern that matches the sockets of the API server, the controllers and, if given, etcd."""
         host, facts = machine.host, machine.facts
         own_addresses = frozenset(("127.0.0.1", peer_address(host, facts)))
-        patterns = [socket_pattern(own_addresses, self.distro.controller_ports)]
+        patterns = [socket_pattern(own_addresses, self.distro.control.controller_ports)]
         if facts.api.is_installed:
             patterns.append(socket_pattern(frozenset(api_addresses(host, facts)), (facts.api.port,)))
         if etcd:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from orchestrator.core.hosts.host_facts import MemberFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.distros import KUBEADM, KUBLR, SYSTEMD
-from orchestrator.distros.host_files import with_cluster_directories
+from orchestrator.distros.host_files import config_paths, with_cluster_directories
 from tests.support import builders
 from tests.support.builders import altered, etcd_of
 from tests.unit.distros import kubeadm_host as kubeadm
@@ -27,32 +27,32 @@ def units(*names: str) -> set[str]:
 
 
 def test_kubeadm_config_paths() -> None:
-    paths = KUBEADM.config_paths(kubeadm.host(), kubeadm.read())
+    paths = config_paths(KUBEADM, kubeadm.host(), kubeadm.read())
     assert set(paths) == {"/etc/kubernetes", *KUBELET, *units("kubelet", "etcd")}
 
 
 def test_kubespray_config_paths_include_etcd_files() -> None:
-    paths = KUBEADM.config_paths(kubeadm.host(), kubespray.read())
+    paths = config_paths(KUBEADM, kubeadm.host(), kubespray.read())
     assert {"/etc/etcd.env", "/etc/ssl/etcd/ssl", "/etc/kubernetes"} < set(paths)
 
 
 def test_systemd_config_paths() -> None:
-    paths = SYSTEMD.config_paths(systemd.host(), systemd.read())
+    paths = config_paths(SYSTEMD, systemd.host(), systemd.read())
     control = units("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet")
     assert set(paths) == {"/etc/kubernetes", "/etc/default/etcd", "/etc/etcd/pki", *KUBELET, *control, *units("etcd")}
-    api_host_paths = set(SYSTEMD.config_paths(systemd.host(Role.API), systemd.read(Role.API)))
+    api_host_paths = set(config_paths(SYSTEMD, systemd.host(Role.API), systemd.read(Role.API)))
     assert control < api_host_paths
     assert not units("etcd") & api_host_paths
 
 
 def test_kublr_config_paths() -> None:
-    paths = KUBLR.config_paths(recordings.host(), kublr.read())
+    paths = config_paths(KUBLR, recordings.host(), kublr.read())
     assert set(paths) == {"/etc/kublr", "/etc/kubernetes", *KUBELET, *units("kublr", "kublr-kubelet")}
 
 
 def test_unconfigured_master_has_default_paths() -> None:
     facts = replace(kubeadm.read(), member=MemberFacts(), pods=())
-    assert "/etc/kubernetes" in KUBEADM.config_paths(kubeadm.host(), facts)
+    assert "/etc/kubernetes" in config_paths(KUBEADM, kubeadm.host(), facts)
 
 
 def test_parent_directory_is_included_only_without_etcd_data() -> None:
@@ -72,5 +72,5 @@ def test_home_directory_and_pod_volumes_are_not_included() -> None:
     assert with_cluster_directories(["/home/kubeadmin/ca.crt"], facts) == ("/home/kubeadmin/ca.crt",)
     host = kubeadm.host()
     host = host.model_copy(update={"paths": host.paths.model_copy(update={"manifests": "/var/lib/kubelet/manifests"})})
-    paths = KUBEADM.config_paths(host, kubeadm.read())
+    paths = config_paths(KUBEADM, host, kubeadm.read())
     assert ("/var/lib/kubelet/manifests" in paths, "/var/lib/kubelet" in paths) == (True, False)

@@ -211,7 +211,7 @@ def test_api_hosts_are_queried_for_worker_nodes() -> None:
 
 
 def test_etcd_start_does_not_wait_for_quorum() -> None:
-    start = KUBEADM.start_etcd(API, altered(HostFacts("api-1"), units={"etcd.service": "inactive"}))
+    start = KUBEADM.etcd.start_etcd(API, altered(HostFacts("api-1"), units={"etcd.service": "inactive"}))
     assert (start.argv, start.leaves_daemon) == (("systemctl", "start", "--no-block", "etcd.service"), True)
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, Disk, HostFacts
 from orchestrator.core.inventory.declared import Units
@@ -17,7 +18,6 @@ from orchestrator.distros.control_units import SystemdControlPlane
 from orchestrator.distros.etcd_kublr import KublrEtcd
 from orchestrator.distros.etcd_pod import PodOrUnitEtcd
 from orchestrator.distros.etcd_unit import SystemdEtcd
-from orchestrator.distros.pair import ComposedDistro
 from tests.support.builders import inventory, masters
 from tests.unit.distros.kublr_host import read
 from tests.unit.distros.pods import part, pod_facts
@@ -239,10 +239,10 @@ def test_kill_user_processes_is_detected() -> None:
 
 
 def test_kublr_and_its_kubelet_stop_first_and_docker_last() -> None:
-    assert KUBLR.units_stopped_before_etcd(host()) == (("kublr.service",), ("kublr-kubelet.service",))
+    assert KUBLR.control.units_stopped_before_etcd(host()) == (("kublr.service",), ("kublr-kubelet.service",))
     assert KUBLR.units_stopped_with_etcd(host()) == (("docker.socket", "docker.service"),)
     renamed = host().model_copy(update={"units": Units(kublr="agent", kubelet="kubelet.service", runtime="dockerd")})
-    assert KUBLR.units_stopped_before_etcd(renamed) == (("agent.service",), ("kubelet.service",))
+    assert KUBLR.control.units_stopped_before_etcd(renamed) == (("agent.service",), ("kubelet.service",))
     assert KUBLR.units_stopped_with_etcd(renamed) == (("docker.socket", "dockerd.service"),)
 
 
@@ -273,8 +273,8 @@ def master() -> tuple[Host, HostFacts]:
 
 def test_snapshot_restore_and_start_commands() -> None:
     master_host, facts = master()
-    assert KUBLR.take_snapshot(master_host, facts).values == {"agent": "/opt/kublr/bin/kublr"}
-    assert KUBLR.schedule_restore(master_host, facts, "/s/r/snapshot.db", "ab").values == {
+    assert KUBLR.etcd.take_snapshot(master_host, facts).values == {"agent": "/opt/kublr/bin/kublr"}
+    assert KUBLR.etcd.schedule_restore(master_host, facts, "/s/r/snapshot.db", "ab").values == {
         "agent": "/opt/kublr/bin/kublr",
         "snapshot": "/s/r/snapshot.db",
         "member": "/mnt/master-pd/etcd/member",
@@ -282,17 +282,13 @@ def test_snapshot_restore_and_start_commands() -> None:
         "sha256": "ab",
     }
     # The agent starts kubelet and Docker; what is started must not keep the host's lock.
-    start = KUBLR.start_etcd(master_host, facts)
+    start = KUBLR.etcd.start_etcd(master_host, facts)
     assert start.argv == ("systemctl", "start", "--no-block", "kublr.service")
     assert start.leaves_daemon
 
 
 def test_every_distribution_combines_etcd_and_control_plane() -> None:
-    parts = {
-        name: (type(pair.etcd), type(pair.control))
-        for name, pair in DISTROS.items()
-        if isinstance(pair, ComposedDistro)
-    }
+    parts = {name: (type(pair.etcd), type(pair.control)) for name, pair in DISTROS.items()}
     assert parts == {
         "kublr": (KublrEtcd, KublrControlPlane),
         "kubeadm": (PodOrUnitEtcd, StaticPodControlPlane),
@@ -301,7 +297,7 @@ def test_every_distribution_combines_etcd_and_control_plane() -> None:
 
 
 def test_any_etcd_and_control_plane_can_be_combined() -> None:
-    hybrid = ComposedDistro(SystemdEtcd(), StaticPodControlPlane(), new_master_instructions="")
+    hybrid = Distro(SystemdEtcd(), StaticPodControlPlane(), new_master_instructions="")
     values = hybrid.host_query(host()).values
     assert (values["etcd_unit"], values["manifests"]) == ("etcd.service", "/etc/kubernetes/manifests")
     assert hybrid.units_stopped_with_etcd(host()) == (("etcd.service",), ("kublr-kubelet.service",))

@@ -120,9 +120,9 @@ def test_units_stop_and_start_in_dependency_order() -> None:
     distro, facts = SYSTEMD, read()
     controllers = ("kube-controller-manager.service", "kube-scheduler.service")
     assert (
-        distro.units_stopped_before_etcd(host())
+        distro.control.units_stopped_before_etcd(host())
         == (controllers, ("kube-apiserver.service",))
-        == distro.units_stopped_before_etcd(host(Role.API))
+        == distro.control.units_stopped_before_etcd(host(Role.API))
     )
     assert (distro.units_stopped_with_etcd(host()), distro.units_stopped_with_etcd(host(Role.API))) == (
         (("etcd.service",),),
@@ -130,12 +130,12 @@ def test_units_stop_and_start_in_dependency_order() -> None:
     )
     worker = host(Role.WORKER).model_copy(update={"units": Units(kubelet="my-kubelet")})
     assert distro.units_stopped_with_etcd(worker) == (("my-kubelet.service",),), "as the host's inventory names it"
-    assert started_units(distro.start_etcd(host(), facts)) == ("etcd.service",)
-    assert started_units(distro.start_api(host(), facts, "r")) == ("kube-apiserver.service",)
-    assert started_units(distro.start_controllers(host(), facts, "r")) == ("kube-scheduler.service",)
+    assert started_units(distro.etcd.start_etcd(host(), facts)) == ("etcd.service",)
+    assert started_units(distro.control.start_api(host(), facts, "r")) == ("kube-apiserver.service",)
+    assert started_units(distro.control.start_controllers(host(), facts, "r")) == ("kube-scheduler.service",)
     single_role = read(installed=MASTER_UNITS[:1])
-    assert distro.start_api(host(), single_role, "r") is None
-    assert distro.start_controllers(host(), single_role, "r") is None
+    assert distro.control.start_api(host(), single_role, "r") is None
+    assert distro.control.start_controllers(host(), single_role, "r") is None
 
 
 def started_units(action: Exec | Script | None) -> tuple[str, ...]:

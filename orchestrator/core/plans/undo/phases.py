@@ -148,7 +148,7 @@ def start_steps(
         id=f"{StepName(f'{phase}.services')}/{master.name}",
         host=master.name,
         title="start the services",
-        act=target.distro.start_etcd(master.host, master.facts),
+        act=target.distro.etcd.start_etcd(master.host, master.facts),
         rerunnable=True,
     )
     yield from start_member_steps(

@@ -397,7 +397,7 @@ def test_each_step_runs_script_named_after_it() -> None:
     mismatches: dict[str, str] = {}
     step_names: set[str] = set()
     for distro in DISTROS.values():
-        for strategy in ("aided", "manual") if distro.aided else ("manual",):
+        for strategy in ("aided", "manual") if distro.etcd.aided else ("manual",):
             restore_strategy = make_strategy(
                 strategy, snapshot_facts(), build_masters(cluster, facts_by_host, RUN), distro, RUN
             )
