@@ -1,4 +1,4 @@
-"""Read the end of etcd's write-ahead log (WAL), and build a record that marks its newest entry as committed.
+"""Read the records of etcd's write-ahead log (WAL), and build one that marks its newest entry as committed.
 
 A member writes an entry to its WAL and acknowledges it to the leader. Only a later write records that a quorum has
 the entry. After a crash, the last acknowledged writes may therefore not be marked as committed, and
@@ -13,6 +13,7 @@ Source: etcd 3.5 server/storage/wal (wal.go, encoder.go, decoder.go), walpb/reco
 from __future__ import annotations
 
 import re
+import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -20,7 +21,7 @@ from itertools import chain
 from crc32c import crc32c
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.wire import WireError, integer, nested
+from orchestrator.etcd.wire import WireError, integer
 
 FRAME_BYTES = 8
 MAX_RECORD_BYTES = 32 << 20
@@ -29,7 +30,15 @@ _MAX_TORN_BYTES = 4096
 """A disk may have written the page after a torn one."""
 METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
 """The types of records."""
+_LENGTH = struct.Struct("<Q")
+SHORT_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
+"""Matches a varint of at most five bytes."""
+_RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (SHORT_NUMBER, SHORT_NUMBER))
+"""Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
+
+Record = tuple[int, int, memoryview, int]
+"""A record's type, stored checksum and data, and the offset at which its frame ends."""
 
 
 class WalError(ValueError):
@@ -70,8 +79,8 @@ def read_wal_end(name: str, pieces: Iterable[bytes]) -> WalEnd:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
     end = WalEnd(index=int(match[2], 16) - 1)
     unread, pieces = bytearray(), iter(pieces)
-    for record, frame_bytes in _records(pieces, unread):
-        if (following := _advance(end, record, frame_bytes)) is None:
+    for record in _stream_records(pieces, unread):
+        if (following := _advance(end, record)) is None:
             break
         end = following
     end = replace(end, is_damaged=has_data_after_tear(unread, pieces))
@@ -94,29 +103,60 @@ def has_data_after_tear(unread: bytearray | memoryview, pieces: Iterable[bytes])
     return False
 
 
-def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memoryview, int]]:
-    """Yield each whole record, and the size of its frame. What is left of the pieces read stays in ``unread``."""
+def read_records(segment: memoryview, offset: int) -> Iterator[Record]:
+    """Yield the records from ``offset`` on, up to the first malformed frame. The caller compares the checksums."""
+    size = len(segment)
+    while offset + FRAME_BYTES <= size:
+        length, frame_bytes = _frame_sizes(segment, offset)
+        start, offset = offset + FRAME_BYTES, offset + frame_bytes
+        if not length or offset > size or offset % FRAME_BYTES:
+            return
+        record = _RECORD.match(segment, start, start + length)
+        if not record:
+            return
+        crc, data = short_number(record[2] or b""), segment[record.end() : start + length]
+        if crc >> 32 or len(data) != short_number(record[3] or b""):
+            return
+        yield record[1][0], crc, data, offset
+
+
+def short_number(varint: bytes) -> int:
+    """Decode a varint that ``SHORT_NUMBER`` has matched."""
+    number = 0
+    for byte in reversed(varint):
+        number = number << 7 | byte & 0x7F
+    return number
+
+
+def _frame_sizes(segment: bytearray | memoryview, offset: int) -> tuple[int, int]:
+    """Return the size of the record and of its whole frame, or zeros if the length is impossible."""
+    (header,) = _LENGTH.unpack_from(segment, offset)
+    length = header & 0xFF_FFFF_FFFF_FFFF
+    return (length, FRAME_BYTES + length + (header >> 56 & 7)) if 0 < length <= MAX_RECORD_BYTES else (0, 0)
+
+
+def _stream_records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[Record]:
+    """Yield each record once its frame is complete, with an end offset that counts from the start of that frame.
+
+    What is left of the pieces read stays in ``unread``.
+    """
     for piece in pieces:
         unread += piece
-        while len(unread) >= FRAME_BYTES:
-            length, top = int.from_bytes(unread[:7], "little"), unread[7]
-            frame_bytes = FRAME_BYTES + length + (top & 7 if top & 0x80 else 0)
-            if not 0 < length <= MAX_RECORD_BYTES:
+        while len(unread) >= FRAME_BYTES and (frame_bytes := _frame_sizes(unread, 0)[1]) <= len(unread):
+            record = next(read_records(memoryview(unread[:frame_bytes]), 0), None)
+            if record is None:
                 return
-            if frame_bytes > len(unread):
-                break
-            yield memoryview(unread[FRAME_BYTES : FRAME_BYTES + length]), frame_bytes
+            yield record
             del unread[:frame_bytes]
 
 
-def _advance(end: WalEnd, record: memoryview, frame_bytes: int) -> WalEnd | None:
+def _advance(end: WalEnd, record: Record) -> WalEnd | None:
     """Return the state after one more record, or None if the record is damaged."""
+    kind, crc, data, frame_bytes = record
+    if kind != CRC and crc32c(data, end.crc) != crc:
+        return None
+    end = replace(end, offset=end.offset + frame_bytes, crc=crc)
     try:
-        kind, stored_crc, data = integer(record, 1), integer(record, 2), nested(record, 3)
-        crc = stored_crc if kind == CRC else crc32c(data, end.crc)
-        if crc != stored_crc:
-            return None
-        end = replace(end, offset=end.offset + frame_bytes, crc=crc)
         if kind == METADATA:
             return replace(end, cluster_id=f"{integer(data, 2) & 0xFFFF_FFFF_FFFF_FFFF:x}")
         if kind == ENTRY:

@@ -10,7 +10,6 @@ therefore raises ``WalError``, in time and memory at most proportional to its si
 from __future__ import annotations
 
 import re
-import struct
 from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -19,7 +18,7 @@ from crc32c import crc32c
 
 from orchestrator.etcd import wal, wire
 from orchestrator.etcd.ids import hex_id
-from orchestrator.etcd.wal import FRAME_BYTES, MAX_RECORD_BYTES, WalError
+from orchestrator.etcd.wal import FRAME_BYTES, SHORT_NUMBER, WalError, read_records, short_number
 
 NORMAL, CONF_CHANGE = 0, 1
 """The types of Raft entries: a request, and a change of membership."""
@@ -29,11 +28,7 @@ _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
 """How many times ``read_last_position`` may mistake data for a record before it gives up. Each costs another pass."""
-_LENGTH = struct.Struct("<Q")
-_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
-_RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_NUMBER, _NUMBER))
-"""Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
-_USUAL_ENTRY = re.compile(rb"\x08\x00\x10([\0-\x7f])\x18%b\x22%b" % (_NUMBER, _NUMBER))
+_USUAL_ENTRY = re.compile(rb"\x08\x00\x10([\0-\x7f])\x18%b\x22%b" % (SHORT_NUMBER, SHORT_NUMBER))
 """Matches most raftpb.Entry messages up to their data, which is faster than decoding them: term, index and length."""
 _EMPTY = memoryview(b"")
 
@@ -75,7 +70,7 @@ class WalReader:
         Only the last segment may end with a torn record. Raises ``WalError`` at any other damage.
         """
         end = 0
-        for kind, crc, data, following in _records(segment, 0):
+        for kind, crc, data, following in read_records(segment, 0):
             if kind == wal.CRC:
                 if self._crc not in (None, crc):
                     raise WalError("it does not continue the previous segment")
@@ -140,7 +135,7 @@ class WalReader:
 def read_owner(head: bytes) -> WalOwner | None:
     """Return the owner from the metadata record in a segment's first bytes, or None if there is no such record."""
     try:
-        records = _records(memoryview(head), 0)
+        records = read_records(memoryview(head), 0)
         return next((_decode_owner(data) for kind, _, data, _ in records if kind == wal.METADATA), None)
     except wire.WireError:
         return None
@@ -156,7 +151,7 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
     false_starts = 0
     while start < data_end and false_starts < _MAX_FALSE_STARTS:
         position, previous_crc, end = None, None, start
-        for kind, crc, data, following in _records(view, start):
+        for kind, crc, data, following in read_records(view, start):
             if previous_crc is not None and crc32c(data, previous_crc) != crc:
                 break
             if kind == wal.ENTRY:
@@ -184,39 +179,13 @@ def _is_torn(rest: memoryview) -> bool:
         return False
     data_end = _length_without_zeros(rest)
     offsets = range(FRAME_BYTES, data_end, FRAME_BYTES)
-    intact = next((offset for offset in offsets if next(_records(rest, offset), None)), None)
+    intact = next((offset for offset in offsets if next(read_records(rest, offset), None)), None)
     return intact is None or (data_end - intact <= _PAGE_BYTES and bytes(_SECTOR_BYTES) in rest[:intact].tobytes())
 
 
-def _records(segment: memoryview, offset: int) -> Iterator[tuple[int, int, memoryview, int]]:
-    """Yield the type, stored checksum, data and end offset of each record, up to the first malformed frame."""
-    size = len(segment)
-    while offset + FRAME_BYTES <= size:
-        (header,) = _LENGTH.unpack_from(segment, offset)
-        start, length = offset + FRAME_BYTES, header & 0xFF_FFFF_FFFF_FFFF
-        offset = start + length + (header >> 56 & 7)
-        if not 0 < length <= MAX_RECORD_BYTES or offset > size or offset % FRAME_BYTES:
-            return
-        record = _RECORD.match(segment, start, start + length)
-        if not record:
-            return
-        crc, data = _short_number(record[2] or b""), segment[record.end() : start + length]
-        if crc >> 32 or len(data) != _short_number(record[3] or b""):
-            return
-        yield record[1][0], crc, data, offset
-
-
-def _short_number(varint: bytes) -> int:
-    """Decode a varint that ``_NUMBER`` has matched."""
-    number = 0
-    for byte in reversed(varint):
-        number = number << 7 | byte & 0x7F
-    return number
-
-
 def _decode_entry(record: memoryview) -> RaftEntry:
-    if (usual := _USUAL_ENTRY.match(record)) and _short_number(usual[3]) == len(record) - usual.end():
-        return RaftEntry(_short_number(usual[2]), usual[1][0], NORMAL, record[usual.end() :].tobytes())
+    if (usual := _USUAL_ENTRY.match(record)) and short_number(usual[3]) == len(record) - usual.end():
+        return RaftEntry(short_number(usual[2]), usual[1][0], NORMAL, record[usual.end() :].tobytes())
     entry = {number: value for number, value in wire.fields(record) if number <= 4}
     kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
     if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):
