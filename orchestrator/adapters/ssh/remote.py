@@ -99,8 +99,9 @@ class SshRemote:
 
     def _scale_timeout(self, command: Command) -> Command:
         """Apply `--host-timeout` to a command's timeout. An operator's hook keeps its configured timeout."""
-        is_hook = command.argv[0] == "env"
-        return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.timeouts.factor)
+        if command.is_hook:
+            return command
+        return replace(command, timeout_s=command.timeout_s * self._shell.timeouts.factor)
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
         """Start one action, or reattach to it if it has already started, and wait for its outcome."""

@@ -31,6 +31,7 @@ class Command:
         leaves_daemon: Whether the command starts services. Those must not inherit the lock that an action takes on its
             host, or they would keep the lock for as long as they run.
         file_bytes: For a query that prints a file instead of text, the maximum size of that file.
+        is_hook: Whether the command is an operator's hook, whose timeout `--host-timeout` does not scale.
     """
 
     argv: tuple[str, ...]
@@ -40,6 +41,7 @@ class Command:
     as_root: bool = True
     leaves_daemon: bool = False
     file_bytes: int = 0
+    is_hook: bool = False
 
     @property
     def words(self) -> tuple[str, ...]:

@@ -485,8 +485,9 @@ class Plan(Frozen):
         """Return the command that runs ``call``. A script's text comes from this plan."""
         if isinstance(call, Script):
             return call.command(self.files[call.file])
-        argv = call.command_line if isinstance(call, Hook) else call.argv
-        return Command(argv, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon)
+        if isinstance(call, Hook):
+            return Command(call.command_line, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon, is_hook=True)
+        return Command(call.argv, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon)
 
 
 class ToolFile(Frozen):

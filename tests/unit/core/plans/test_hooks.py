@@ -83,6 +83,7 @@ def test_hook_on_masters_has_one_step_per_master() -> None:
     assert isinstance(steps[1].act, Hook)
     command = restore.command(steps[1].act)
     assert command.argv == ("env", *(f"{name}={value}" for name, value in env.items()), *ARGV)
+    assert command.is_hook
     assert (command.timeout_s, command.leaves_daemon) == (900, True), "a daemon of the hook must not hold the lock"
 
 
