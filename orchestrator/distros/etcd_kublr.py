@@ -25,9 +25,6 @@ from orchestrator.distros import common, host_files
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.manifest import read_member
 
-FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 class KublrEtcd:
     """The ``EtcdSetup`` for Kublr, whose agent takes snapshots, restores them and replaces members."""

@@ -50,9 +50,6 @@ _DEFAULTS = {
 }
 """etcd's defaults (etcd 3.4 to 3.6, embed/config.go). Debian's and Red Hat's packages use them for a single member."""
 
-FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 class SystemdEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a systemd unit that runs etcd directly or through `docker run`."""

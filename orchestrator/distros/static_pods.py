@@ -23,8 +23,6 @@ from orchestrator.distros.host_files import INPUT_FILE_FLAG_SUFFIXES
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory
 
-FACTS = {"lib/kubelet_facts.sh": "kubelet_pod_path", "lib/pod_facts.sh": "pod_config_* static_pod_* unread_pods"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
 """Limits on the number and size of manifests. `lib/pod_facts.sh` applies them too, but a faulty host may not."""
 _MAX_FLAGS = 500

@@ -18,8 +18,6 @@ from orchestrator.distros.command import ExpansionBudget, unwrap_shell
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
 """The properties that `templates/host/lib/unit_facts.sh` queries, in this order."""
 
-FACTS = {"lib/unit_facts.sh": "*_environment_* *_unit"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 _MAX_CHARACTERS = 200_000
 """The limit on the length of one property or file, because the regexes need 250 bytes of memory per character.

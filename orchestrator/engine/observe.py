@@ -167,10 +167,6 @@ async def _gather_facts(
     return distro.read_volume(host_facts, parse_facts(output.text))
 
 
-FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float:
     """Return by how many seconds the host's clock is certainly ahead of the laptop's (negative if it is behind).
 

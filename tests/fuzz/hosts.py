@@ -21,13 +21,13 @@ with atheris.instrument_imports(include=["orchestrator"]):
         HOSTILE_STRINGS,
         MASTER,
         PARSERS,
-        declared_facts,
+        known_facts,
         run_all_checks,
         views_with_facts,
     )
 
 LIMITS = ["-timeout=10", "-rss_limit_mb=1024", "-max_len=8192", "-print_final_stats=1"]
-FACTS = sorted({*MASTER, *declared_facts()})
+FACTS = sorted({*MASTER, *known_facts()})
 TARGETS = tuple(PARSERS.values())
 HEAD = struct.Struct("<BBHB")
 TO_THE_END = 0xFF

@@ -28,6 +28,7 @@ from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from tests.support import builders
+from tests.support.fact_names import facts_read_by
 from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import host, recorded
 
@@ -100,7 +101,7 @@ class Parser:
 
 def replace_every_third_fact(text: str) -> dict[str, str]:
     """Return the facts of a real host, with every third value replaced by ``text``."""
-    names = [*MASTER, *declared_facts()]
+    names = [*MASTER, *known_facts()]
     return {name: text if (len(text) + index) % 3 == 0 else MASTER.get(name, "") for index, name in enumerate(names)}
 
 
@@ -135,7 +136,7 @@ def modules() -> dict[str, ModuleType]:
 
 
 @cache
-def declared_facts() -> tuple[str, ...]:
+def known_facts() -> tuple[str, ...]:
     """Return the names of all facts, with sample values such as `0` in place of wildcards."""
     return tuple(sorted({name for module in modules().values() for name in facts_of(module)}))
 
@@ -148,8 +149,7 @@ def known_errors() -> dict[str, type[Exception]]:
 
 
 def facts_of(module: ModuleType) -> tuple[str, ...]:
-    declared: Mapping[str, str] = getattr(module, "FACTS", {})
-    names = {name for texts in declared.values() for name in texts.split()}
+    names = facts_read_by(module.__name__.removeprefix("orchestrator.").replace(".", "/") + ".py")
     named = {name.replace("*", part, 1) for name in names for part in ("etcd", "api", "0")}
     return tuple(sorted(name.replace("*", "0") for name in named))
 

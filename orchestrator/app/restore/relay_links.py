@@ -14,9 +14,6 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.replay.sources import WalSource, parse_wal_listing
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 
-FACTS = {"observe/wal_and_transfer.sh": "transfer"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
     """Return the links over which one master can send a file to another.

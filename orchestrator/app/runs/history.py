@@ -298,13 +298,6 @@ async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()
     return {name: parse_facts(output.text) for name, output in output_by_host.items() if not output.failure}
 
 
-FACTS = {
-    "lib/run_facts.sh": "attempts claim hold silent_s",
-    "observe/run.sh": "acts now plan_sha256 run times undone",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:
     """Build the state of a run from the hosts' raw facts.
 

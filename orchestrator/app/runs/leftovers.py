@@ -17,9 +17,6 @@ from orchestrator.core.plans.undo.target import RunLeftovers
 from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
-FACTS = {"observe/leftovers.sh": "kept made missing released"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, RunLeftovers]:
     """Return what the run has left on each master. Raises UnreachableError."""

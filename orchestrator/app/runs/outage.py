@@ -18,9 +18,6 @@ from orchestrator.core.runs.status import is_released
 from orchestrator.core.timeouts import DOWN_QUERY_S
 from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError
 
-FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 _MAX_CHAIN_LENGTH = 10
 """How many runs to follow back when each has undone or replaced an earlier one. Forged plans could form a cycle."""
 

@@ -110,13 +110,6 @@ def _age_s(at_s: int | None, now_s: int) -> int | None:
     return None if at_s is None or at_s > now_s + MAX_CLOCK_AHEAD_S else max(0, now_s - at_s)
 
 
-FACTS = {
-    "lib/archiver_facts.sh": "wal_archivers",
-    "observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def read_schedule(host: str, output: str) -> MasterSchedule:
     """Parse the output of ``templates/host/observe/timer.sh``. Raises FormatError."""
     facts = parse_facts(output)

@@ -77,9 +77,6 @@ def read_api_response(status: int, body: str) -> ApiResponse:
 
 # --- Sending requests through a host that runs an API server: templates/host/recover/ask.sh ---
 
-FACTS = {"recover/ask.sh": "answers readyz unasked"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 @dataclass(frozen=True, slots=True)
 class ApiAccess:

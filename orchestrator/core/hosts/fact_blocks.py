@@ -3,10 +3,6 @@
 Each fact is printed as plain text between two lines that carry a random UUID, and the first of these lines also has the
 fact's name (templates/host/lib/facts.sh). Unlike an encoding such as base64, this format needs no extra process on the
 host for each fact.
-
-A module that reads facts declares them in a constant named ``FACTS``, which maps a script below templates/host/ to
-space-separated fact names. A ``*`` stands for a variable part of a name. tests/unit/test_facts.py compares these
-declarations with the scripts and modules.
 """
 
 from __future__ import annotations

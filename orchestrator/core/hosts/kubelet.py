@@ -10,12 +10,6 @@ from enum import StrEnum
 
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
 
-FACTS = {
-    "lib/kubelet_facts.sh": "kubelet_certificate kubelet_endpoint kubelet_name kubelet_subject",
-    "lib/node_facts.sh": "pods_ran_on pods_run_on",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 DOCKER = "docker"
 CRI_RUNTIMES = ("containerd", "crio", "cri-o")
 """Units of the runtimes whose containers keep running when the unit stops."""

@@ -32,19 +32,6 @@ from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_ho
 from orchestrator.core.text import printable, to_int
 from orchestrator.formats import NEWER_RELEASE_MESSAGE, NewerFormatError, check_format
 
-FACTS = {
-    "lib/archiver_facts.sh": "wal_archivers",
-    "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
-    " open_to_state routes selinux_enforces state_disk state_options systemd units units_sha256",
-    "lib/kubelet_facts.sh": "image_disk image_gc_percent",
-    "lib/node_facts.sh": "hung_runtimes kubelet_health runtime_units",
-    "lib/pod_facts.sh": "live_restore",
-    "lib/run_facts.sh": "attempts claim hold silent_s",
-    "observe/volume.sh": "data_disk data_entries data_inodes data_kib data_stat data_written database_bytes"
-    " database_unused etcd_version etcdctl member_links members_on_disk missing_certificates mounts_within owner"
-    " parent_device real_paths refusal sudo_logs tools versions wal_disk",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Restricts unit names to safe characters, because they appear in commands that the operator runs."""
 _OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)

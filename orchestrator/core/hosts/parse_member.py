@@ -22,13 +22,6 @@ from orchestrator.etcd.members import (
 from orchestrator.kubernetes.contents import read_uid
 from orchestrator.kubernetes.fields import ObjectError
 
-FACTS = {
-    "lib/encryption_facts.sh": "encryption_keys encryption_rules",
-    "observe/needs.sh": "shared_files",
-    "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
-    " client_status kube_system peer_hashkv peer_members peer_version shared_files",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 

@@ -69,8 +69,6 @@ def components_using(path: str, pods: Iterable[StaticPod]) -> str:
     return " and ".join(dict.fromkeys(pod.component or pod.name for pod in users)) or "kubelet"
 
 
-FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 _MAX_REQUIREMENTS = 1000
 """Limits the number of findings that a host can cause. A real control plane has about 50 requirements."""
 

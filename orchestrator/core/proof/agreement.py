@@ -47,13 +47,6 @@ class AgreementOutput:
     fatal_log_line: str = ""
 
 
-FACTS = {
-    "lib/hashkv.sh": "hashkv_round round",
-    "start/is_equal.sh": "armed files hashkv_now hashkv_round health last_words members returned round",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def read_agreement_output(text: str) -> AgreementOutput:
     """Parse the output of ``is_equal.sh``. Unreadable parts are left out."""
     facts = parse_facts(text)

@@ -124,9 +124,6 @@ def expected_counts(plan: Plan) -> dict[str, int]:
 
 # --- Responses ----------------------------------------------------------------------------------------------
 
-FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
 
 def read_api_responses(host: str, output: str) -> ApiServerResponses:
     """Parse the output of `observe/api.sh` on one host. Unreadable parts are left out."""

@@ -126,10 +126,6 @@ def contents_query(etcd: EtcdConfig, revision: int) -> Script:
     return Script(file="observe/contents.sh", values=values, timeout_s=INSPECT_MEMBER_S)
 
 
-FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def read_member_evidence(
     master: MasterFacts, output: str, restored: RestoredState, ids: ClusterIds, proof: Proof | None
 ) -> MemberEvidence:

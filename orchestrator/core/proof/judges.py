@@ -66,14 +66,6 @@ def _judge_exit(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     return ProbeVerdict(ProbeAnswer.UNKNOWN if has_error else ProbeAnswer.NO, reasons)
 
 
-FACTS = {
-    "lib/hashkv.sh": "hashkv_round round",
-    "start/is_restored.sh": "armed files hashkv hashkv_now health kept last_words members witnessed",
-    "workers/is_node_ready.sh": "leases minions served_lease served_node",
-}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
-
-
 def read_restore_output(output: Output) -> RestoreOutput:
     """Parse the output of `start/is_restored.sh`, which reports the state of a restored etcd member."""
     facts = parse_facts(output.text)

@@ -20,8 +20,6 @@ from orchestrator.errors import suggest_command
 RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
 """The command that restarts the old pods."""
 
-FACTS = {"observe/pods.sh": "pods restored"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 
 OldPods = Mapping[str, tuple[str, ...]]
 """The old pods as `NAMESPACE/NAME`, by host."""

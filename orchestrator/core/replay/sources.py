@@ -22,8 +22,6 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import segment_position
 from orchestrator.etcd.wal_reader import WalOwner, read_last_position, read_owner
 
-FACTS = {"observe/wal.sh": "wal_directory_* wal_files_* wal_head_* wal_tail_*"}
-"""The facts that this module parses: a host script, and the space-separated globs of its output sections."""
 TAIL_BYTES = 2 << 20
 """How many bytes at the end of a segment are searched for its last entry. etcd accepts requests of up to 1.5 MiB."""
 _MAX_DIRECTORIES, _MAX_SEGMENTS = 100, 100_000
