@@ -27,5 +27,4 @@ def build_id() -> str:
 
 
 def release_label() -> str:
-    """Return the version and the build ID in the form that messages and reports use."""
     return f"{orchestrator.__version__} (build {build_id()})"

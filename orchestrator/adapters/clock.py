@@ -15,13 +15,10 @@ class SystemClock:
         return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
     def time(self) -> float:
-        """Return the current Unix time in seconds."""
         return time.time()
 
     def monotonic(self) -> float:
-        """Return the seconds since an arbitrary starting point, on a clock that never jumps."""
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:
-        """Sleep, letting other tasks run."""
         await asyncio.sleep(seconds)

@@ -8,21 +8,17 @@ from pathlib import Path
 
 
 class UnixHttpConnection(http.client.HTTPConnection):
-    """An HTTP connection to the Unix socket at ``path``."""
-
     def __init__(self, path: Path, timeout_s: float) -> None:
         super().__init__("localhost", timeout=timeout_s)
         self._path = path
 
     def connect(self) -> None:
-        """Connect to the Unix socket instead of a TCP port."""
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)
         self.sock.connect(str(self._path))
 
 
 def free_port() -> int:
-    """Return a loopback port that is currently unused."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         port: int = server.getsockname()[1]
     return port

@@ -58,14 +58,11 @@ class FileSource:
 
 
 class BytesSource:
-    """A small amount of content held in memory."""
-
     def __init__(self, content: bytes) -> None:
         self._content = content
 
     @property
     def size_bytes(self) -> int:
-        """The size of the content."""
         return len(self._content)
 
     @property
@@ -86,7 +83,6 @@ class BytesSource:
         yield self._content[offset:]
 
     async def sha256(self, length: int) -> str:
-        """Return the sha256 of the first ``length`` bytes."""
         return hashlib.sha256(self._content[:length]).hexdigest()
 
 
@@ -106,7 +102,6 @@ class RemoteSource:
 
     @property
     def size_bytes(self) -> int:
-        """The size of the file."""
         return self._size_bytes
 
     async def chunks(self, offset: int) -> AsyncIterator[bytes]:

@@ -166,7 +166,6 @@ class DockerRun:
     options: tuple[tuple[str, str], ...]
 
     def option_values(self, *names: str) -> tuple[str, ...]:
-        """Return the values of the options with these names."""
         return tuple(value for name, value in self.options if name in names)
 
 

@@ -31,7 +31,6 @@ def start_units_command(*units: str) -> Exec:
 
 
 def controller_pods(facts: HostFacts) -> Controllers:
-    """Return the controllers among the host's static pods."""
     return Controllers(
         pods=tuple(component.value for component in CONTROLLERS if manifest_names(facts.pods, component))
     )
@@ -49,12 +48,10 @@ def config_fault(host: Host, what: str, remedy: str = "") -> Finding:
 
 
 def has_usable_unit(facts: HostFacts, unit: str) -> bool:
-    """Return whether the unit exists on the host and is not masked."""
     return facts.machine.units.get(unit, "not-found") not in ("not-found", "masked")
 
 
 def missing_unit_findings(host: Host, facts: HostFacts, *needed: str) -> tuple[Finding, ...]:
-    """Return a blocker for each of these units that is missing or masked."""
     findings = []
     for unit in needed:
         match facts.machine.units.get(unit, "not-found"):
@@ -81,7 +78,6 @@ class WithoutAgent:
         return None
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that saves a snapshot of the current data through etcd's HTTP gateway."""
         return gateway_snapshot_script(facts)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:

@@ -33,11 +33,9 @@ class KublrControlPlane:
     controller_ports: tuple[int, ...] = ()
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifest directory."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Record the API server's settings in ``host_facts``, and report services that a restore cannot stop."""
         host_facts = with_static_pods(host, host_facts, facts)
         # Every master has an API server, even if it is not recognized in the vendor's pod.
         api = replace(read_api(host_facts.pods), is_installed=True)
@@ -59,7 +57,6 @@ class KublrControlPlane:
         return ((host.units.runtime_socket, service_name(host.units.runtime)),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return the unit that starts and stops the static pods, which is kubelet's."""
         return service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -67,7 +64,6 @@ class KublrControlPlane:
         return ()
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the agent's and kubelet's configuration and units."""
         units = host_files.unit_paths(host, service_name(host.units.kublr))
         return (AGENT_CONFIG_DIR, *units, *host_files.kubelet_paths(host, service_name(host.units.kubelet)))
 
@@ -78,7 +74,6 @@ class KublrControlPlane:
         """Return None, because the controllers start together with etcd."""
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
-        """Return the controllers among the host's static pods."""
         return common.controller_pods(facts)
 
 

@@ -29,11 +29,9 @@ class StaticPodControlPlane:
     controller_ports: tuple[int, ...] = (10257, 10259)  # controller-manager, scheduler
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the manifest directory, as input for `observe/host.sh`."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Record the API server's settings in ``host_facts``, and report a missing kubelet or missing manifests."""
         host_facts = with_static_pods(host, host_facts, facts)
         kubelet = service_name(host.units.kubelet)
         if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
@@ -50,19 +48,15 @@ class StaticPodControlPlane:
         return ()
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return kubelet's unit."""
         return ((service_name(host.units.kubelet),),)
 
     def pod_supervisor_unit(self, host: Host) -> str:
-        """Return the unit that starts and stops the static pods, which is kubelet's."""
         return service_name(host.units.kubelet)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
-        """Return the manifest file names of the controllers and the API server."""
         return manifest_names(facts.pods, *CONTROLLERS, ControlPlaneComponent.API_SERVER)
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of kubelet's configuration and of the files that the pods' flags refer to."""
         referenced = (
             path for pod in facts.pods if pod.component for path in host_files.input_files_in_flags(pod.flags)
         )
@@ -82,7 +76,6 @@ class StaticPodControlPlane:
         return move_manifests_script("api/controllers.sh", host, run, *files) if files else None
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
-        """Return the controllers among the host's static pods."""
         return common.controller_pods(facts)
 
 

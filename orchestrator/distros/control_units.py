@@ -28,11 +28,9 @@ class SystemdControlPlane:
     controller_ports: tuple[int, ...] = ()  # none to wait for: stopping a unit ends its process
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the API server's unit, as an input for the fact script `observe/host.sh`."""
         return {"api_unit": service_name(host.units.api_server)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the API server to ``host_facts``, with findings if its unit is missing or starts something else."""
         host_facts = with_static_pods(host, host_facts, facts)
         service = read_service("api", facts)
         argv, api_flags, unit = service.argv, extract_flags(service.argv), service_name(host.units.api_server)
@@ -64,7 +62,6 @@ class SystemdControlPlane:
         return ()
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the units, of the files that they refer to, and of kubelet's configuration."""
         units = host_files.unit_paths(host, service_name(host.units.api_server), *_controller_units(host))
         return (
             *facts.referenced_files,
@@ -82,7 +79,6 @@ class SystemdControlPlane:
         return common.start_units_command(*present) if present else None
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
-        """Return the controller units that exist on the host."""
         return Controllers(units=tuple(unit for unit in _controller_units(host) if common.has_usable_unit(facts, unit)))
 
 

@@ -1,6 +1,6 @@
 """Kublr's etcd, which runs as a static pod.
 
-The agent is the vendor's `kublr` binary. It runs on the host and in etcd's pod, where it can restore a snapshot when
+The agent, `kublr`, runs on the host and in etcd's pod, where it can restore a snapshot when
 the pod starts.
 
 Source: the vendor's page "Backup and restore of etcd database".
@@ -32,7 +32,6 @@ class KublrEtcd:
     aided = True  # the agent can do the restore
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the input of `observe/host.sh`, which gathers the host's facts: the manifests' and agent's paths."""
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -59,7 +58,6 @@ class KublrEtcd:
         return ()
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the member's certificates and keys."""
         return host_files.member_tls_paths(facts)
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
@@ -70,15 +68,12 @@ class KublrEtcd:
         return common.start_units_command(service_name(host.units.kublr))
 
     def specification_query(self, host: Host) -> Script | None:
-        """Return the script that prints the agent's cluster specification, which may contain secrets."""
         return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.QUERY_S)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        """Return the script that makes the agent save a snapshot of the current data, before a restore."""
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
-        """Return the script that makes the agent restore the snapshot at etcd's next start."""
         assert facts.member.config is not None
         return Script(
             file="commit/schedule.sh",
@@ -93,7 +88,6 @@ class KublrEtcd:
         )
 
     def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
-        """Return the title and script of the step that makes the agent reinitialize the member."""
         assert facts.member.config is not None
         data = facts.member.config.data
         title = f"write `reinitialize` to {data}/command, and wait until the pod has carried it out"

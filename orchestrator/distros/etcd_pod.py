@@ -28,11 +28,9 @@ class StaticPodEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a static pod, as kubeadm installs it."""
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the manifest directory, in which `observe/host.sh` looks for etcd's static pod."""
         return {"manifests": host.paths.manifests}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the member from etcd's manifest to ``host_facts``, or a fault if the manifest cannot be read."""
         host_facts = read_member(host, host_facts, facts, volume=None)
         config = host_facts.member.config
         if config is None:
@@ -45,11 +43,9 @@ class StaticPodEtcd(WithoutAgent):
         return ()
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
-        """Return the file name of etcd's manifest."""
         return manifest_names(facts.pods, ControlPlaneComponent.ETCD)
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the member's certificates, keys and configuration files."""
         return (*host_files.member_tls_paths(facts), *facts.referenced_files)
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
@@ -63,7 +59,6 @@ class PodOrUnitEtcd(WithoutAgent):
     pod, unit = StaticPodEtcd(), SystemdEtcd()
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the inputs with which `observe/host.sh` looks for both the pod and the unit on the host."""
         return {**self.pod.fact_script_inputs(host), **self.unit.fact_script_inputs(host)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
@@ -85,11 +80,9 @@ class PodOrUnitEtcd(WithoutAgent):
         return self.unit.etcd_units(host)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
-        """Return the file name of etcd's manifest, if it has one."""
         return self.pod.manifests_to_move(facts)
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of etcd's certificates and configuration, including those of its unit if it has one."""
         return self.unit.config_paths(host, facts)
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:

@@ -55,11 +55,9 @@ class SystemdEtcd(WithoutAgent):
     """The ``EtcdSetup`` for a systemd unit that runs etcd directly or through `docker run`."""
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
-        """Return the name of etcd's unit, as input for `observe/host.sh`."""
         return {"etcd_unit": service_name(host.units.etcd)}
 
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Read etcd's settings from the script output ``facts`` into ``host_facts``, or record why that fails."""
         unit = service_name(host.units.etcd)
         if missing := common.missing_unit_findings(host, host_facts, unit):
             return replace(host_facts, faults=(*host_facts.faults, *missing))
@@ -91,7 +89,6 @@ class SystemdEtcd(WithoutAgent):
         )
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the groups of units that are stopped in order. Here, one group holds etcd's unit."""
         return ((service_name(host.units.etcd),),)
 
     def manifests_to_move(self, facts: HostFacts) -> tuple[str, ...]:
@@ -99,7 +96,6 @@ class SystemdEtcd(WithoutAgent):
         return ()
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        """Return the paths of the member's certificates and keys, its unit, and the files that the unit refers to."""
         return (
             *host_files.member_tls_paths(facts),
             *facts.referenced_files,
@@ -107,7 +103,6 @@ class SystemdEtcd(WithoutAgent):
         )
 
     def start_etcd(self, host: Host, facts: HostFacts) -> Exec:
-        """Return the command that starts etcd's unit without waiting for it."""
         return common.start_units_command(service_name(host.units.etcd))
 
 

@@ -56,14 +56,12 @@ def kubelet_paths(host: Host, unit: str) -> tuple[str, ...]:
 
 
 def member_tls_paths(facts: HostFacts) -> tuple[str, ...]:
-    """Return the paths of the member's certificates and keys."""
     etcd = facts.member.config
     all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
     return tuple(path for tls in all_tls for path in (tls.ca, tls.cert, tls.key))
 
 
 def input_files_in_flags(flag_pairs: FlagPairs) -> tuple[str, ...]:
-    """Return the input files that these flags refer to."""
     return tuple(
         value for name, value in flag_pairs if value.startswith("/") and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
     )

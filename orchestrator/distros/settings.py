@@ -212,7 +212,6 @@ def _peer_urls(settings: Mapping[str, str], path: str) -> list[str]:
 
 
 def client_ports(settings: Mapping[str, str]) -> frozenset[int]:
-    """Return the ports at which etcd serves clients."""
     return url_ports(",".join(settings.get(f"{kind}-client-urls", "") for kind in ("listen", "advertise")))
 
 

@@ -33,8 +33,6 @@ class NoMetaError(CorruptError):
 
 @dataclass(frozen=True, slots=True)
 class MetaPage:
-    """The contents of a meta page."""
-
     page_size: int
     root: int  # page id of the root bucket
     pages: int  # high-water mark: the ids of all pages in use are lower
@@ -134,7 +132,6 @@ class Page(NamedTuple):
         offset: The page's position in the file.
         view: The page's bytes, including its header.
         flags: The page's type: branch, leaf or freelist.
-        elements: The number of elements on the page.
     """
 
     id: int
@@ -145,16 +142,13 @@ class Page(NamedTuple):
 
     @property
     def is_leaf(self) -> bool:
-        """Whether the page holds keys and values."""
         return bool(self.flags & LEAF_PAGE)
 
     @property
     def is_branch(self) -> bool:
-        """Whether the page holds references to other pages."""
         return bool(self.flags & BRANCH_PAGE)
 
     def corruption_error(self, what: str) -> CorruptError:
-        """Return an error that names this page and its offset."""
         where = f"page {self.id} at byte {self.offset}" if self.id else "an inline page"
         return CorruptError(f"{where}: {what}")
 
@@ -233,7 +227,6 @@ class Database:
             yield from top_level_buckets(page)
 
     def _leaves(self, bucket: Bucket) -> Iterator[Page]:
-        """Yield the bucket's leaf pages from left to right."""
         if bucket.root == 0:
             yield inline_page(bucket)
             return

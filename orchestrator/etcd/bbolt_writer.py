@@ -64,7 +64,6 @@ class DatabaseWriter:
         yield leaf
 
     def _write_leaf(self, entries: list[Pair], flags: int) -> tuple[bytes, int]:
-        """Write one leaf, and return its first key and its page id."""
         headers, position = [], len(entries) * LEAF.size
         for key, value in entries:
             headers.append(LEAF.pack(flags, position, len(key), len(value)))
@@ -73,7 +72,6 @@ class DatabaseWriter:
         return bytes(entries[0][0]) if entries else b"", self._write_page(bbolt.LEAF_PAGE, len(entries), body)
 
     def _write_branch(self, children: list[tuple[bytes, int]]) -> tuple[bytes, int]:
-        """Write one branch, and return its first key and its page id."""
         headers, position = [], len(children) * BRANCH.size
         for key, page_id in children:
             headers.append(BRANCH.pack(position, len(key), page_id))

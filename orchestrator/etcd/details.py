@@ -19,7 +19,6 @@ class SnapshotStats(BaseModel):
             metadata, so snapshots of the same keys from different members have different hashes.
         total_size_bytes: The size that `snapshot status` prints, which excludes the sha256 trailer.
         users: The number of users in etcd's authentication.
-        roles: The number of roles in etcd's authentication.
         leases: The number of etcd leases, which are not Kubernetes Leases.
     """
 

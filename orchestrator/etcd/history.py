@@ -48,7 +48,6 @@ class KeyVersion(NamedTuple):
     lease: int = 0
 
     def encode(self) -> bytes:
-        """Return the bytes that etcd stores, which omit empty fields."""
         key, created, modified, version, value, lease = self
         varint = wire.encode_varint
         if key and created and modified and version and value and not lease:  # the usual case, twice as fast
@@ -109,7 +108,6 @@ class History:
         return position
 
     def entries_at(self, positions: Iterable[int]) -> Iterator[memoryview]:
-        """Yield the entries at these positions."""
         keys, view = self._base.keys, None
         for position in positions:
             if position < self._first_scratch_position:
@@ -120,7 +118,6 @@ class History:
                 yield view[start : start + _RECORD.unpack_from(view, position - self._first_scratch_position)[2]]
 
     def version_at(self, position: int) -> KeyVersion:
-        """Return the decoded entry at a position."""
         return decode_version(next(self.entries_at((position,))))
 
     def previous(self, position: int) -> int:

@@ -30,7 +30,6 @@ class KeyIndex:
         return len(self._ends)
 
     def add(self, user_key: bytes, _pair: memoryview, mod_revision: int) -> None:
-        """Add a key of the snapshot. Each key is added once."""
         self._keys += user_key
         self._ends.append(len(self._keys))
         self._revisions.append(mod_revision)

@@ -55,7 +55,6 @@ class Keyspace:
 
     Attributes:
         buffer: The bytes of the database file.
-        live_keys: The number of live user keys.
         starts: The offset of each entry in the buffer. The entries of one leaf page are contiguous.
         ends: The offset of each entry's end.
         leaves: For each leaf page, the total number of entries on that page and all pages before it.

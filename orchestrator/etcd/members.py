@@ -93,8 +93,6 @@ class Versions(_Response):
 
 
 class Health(_Response):
-    """The result of a member's health check."""
-
     healthy: bool = Field(validation_alias="health")
     reason: str = ""
 
@@ -120,8 +118,6 @@ class Status(_Response):
 
 
 class KeyValue(_Response):
-    """One key of a range response."""
-
     key: Bytes
     value: Bytes = b""
     create_revision: int = 0

@@ -54,14 +54,10 @@ class Read(NamedTuple):
 
 
 class CompareTarget(IntEnum):
-    """The property of a key that a comparison tests."""
-
     VERSION, CREATE, MOD, VALUE, LEASE = range(5)
 
 
 class CompareOperator(IntEnum):
-    """How a comparison relates a key's property to the operand."""
-
     EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 
 
@@ -90,8 +86,6 @@ class Compaction(NamedTuple):
 
 
 class LeaseGrant(NamedTuple):
-    """Create a lease."""
-
     lease: int
     ttl_s: int
 

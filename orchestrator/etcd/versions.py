@@ -21,7 +21,6 @@ def minor_version(text: str) -> Minor | None:
 
 
 def format_version(version: tuple[int, ...]) -> str:
-    """Format a version with dots, such as `3.5`."""
     return ".".join(map(str, version))
 
 

@@ -202,7 +202,6 @@ def _decode_owner(metadata: memoryview) -> WalOwner:
 
 
 def _length_without_zeros(data: memoryview) -> int:
-    """Return the length of the data without its trailing zeros."""
     end = len(data)
     while end:
         start = max(0, end - (1 << 20))

@@ -167,7 +167,6 @@ class ContentsReader:
             self._objects.setdefault(known, []).append((user_key, _read(read, read_value(pair)) if read else None))
 
     def result(self) -> Contents:
-        """Return the summary of the keys that were added."""
         prefix = self._folders.prefix()
         counts = self._folders.objects(prefix)
         encrypted: Counter[tuple[str, str, str]] = Counter()

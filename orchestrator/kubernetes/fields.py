@@ -13,6 +13,8 @@ from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+import cbor2
+
 from orchestrator.etcd import wire
 
 PROTOBUF_PREFIX = b"k8s\0"
@@ -71,7 +73,6 @@ def read_cbor(value: bytes) -> dict[str, Any]:
     Source: k8s.io/apimachinery pkg/runtime/serializer/cbor. That serializer writes text as CBOR byte strings, and
     marks binary data with a tag.
     """
-    import cbor2
 
     def as_json(item: object) -> object:
         if isinstance(item, Mapping):

@@ -141,7 +141,6 @@ class KeyCounter:
         return {name: parse_key(prefix, name + b"/") for name in self._directories}
 
     def objects(self, prefix: bytes) -> Counter[tuple[str, str]]:
-        """Return the number of objects by resource and namespace."""
         counts: Counter[tuple[str, str]] = Counter()
         for name, key in self.directories(prefix).items():
             counts[key.resource, key.namespace] += self._directories[name].keys

@@ -29,7 +29,6 @@ class ObjectQuery(NamedTuple):
     name: str = ""
 
     def matches(self, key: ObjectKey) -> bool:
-        """Return whether the object with this key is selected."""
         return all(wanted in ("", actual) for wanted, actual in zip(self, key, strict=True))
 
 
@@ -38,7 +37,6 @@ class ObjectStore:
 
     Attributes:
         prefix: The prefix of Kubernetes' keys, such as `/registry/`.
-        counts: The number of objects, by resource and namespace.
     """
 
     def __init__(self, keys: Keyspace) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from pathlib import Path
 
+from orchestrator.adapters.config.drafts import load_ansible
 from orchestrator.adapters.config.text_file import read_text, resolve_path
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.document import MarkedDocument
@@ -24,8 +25,6 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
     """
     text, document, kind = read_and_detect_format(path)
     if kind is HostFileKind.ANSIBLE:
-        from orchestrator.adapters.config.drafts import load_ansible  # rarely needed, and every command must start fast
-
         inventory = load_ansible(path, text, note)
     elif kind:
         raise UsageError(f"{path} is {kind}", suggest_external("orchestrator", "init", "--from", str(path)))

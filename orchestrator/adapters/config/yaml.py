@@ -103,7 +103,6 @@ class _Reader:
     Attributes:
         keys: The position of each mapping key, by its path in the document.
         values: The position of each value, by its path in the document.
-        faults: The mistakes that were found.
     """
 
     def __init__(self, *, as_ansible: bool) -> None:

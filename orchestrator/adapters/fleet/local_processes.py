@@ -67,8 +67,6 @@ class LocalProcesses:
 
 
 class _Worker:
-    """A worker process, and the parent's end of the pipe to it."""
-
     def __init__(self, work: Callable[[str], str]) -> None:
         self._channel, child_channel = _CONTEXT.Pipe()
         self.process = _CONTEXT.Process(target=_serve, args=(work, child_channel, os.getpid()), daemon=True)

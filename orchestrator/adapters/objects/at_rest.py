@@ -10,6 +10,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import yaml
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.padding import PKCS7
+from nacl.exceptions import CryptoError
+from nacl.secret import SecretBox
 
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import (
@@ -29,8 +35,6 @@ class DecryptionError(ObjectError):
 
 @dataclass(frozen=True, slots=True)
 class EncryptionKey:
-    """One key of an EncryptionConfiguration."""
-
     provider: str
     name: str
     secret: bytes = field(repr=False)
@@ -111,9 +115,6 @@ def _is_object(plaintext: bytes) -> bool:
 
 
 def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
-    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
-    from cryptography.hazmat.primitives.padding import PKCS7
-
     try:
         cipher = Cipher(algorithms.AES(secret), modes.CBC(data[:_BLOCK_BYTES])).decryptor()
         padding = PKCS7(_BLOCK_BYTES * 8).unpadder()
@@ -123,9 +124,6 @@ def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
 
 
 def _decrypt_gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
-    from cryptography.exceptions import InvalidTag
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     try:
         return AESGCM(secret).decrypt(data[:_GCM_NONCE_BYTES], data[_GCM_NONCE_BYTES:], etcd_key)
     except (InvalidTag, ValueError):
@@ -133,9 +131,6 @@ def _decrypt_gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
 
 
 def _decrypt_secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
-    from nacl.exceptions import CryptoError
-    from nacl.secret import SecretBox
-
     try:
         return SecretBox(secret).decrypt(data)
     except CryptoError:

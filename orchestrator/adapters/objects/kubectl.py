@@ -45,7 +45,6 @@ class Kubectl:
 
     Attributes:
         cluster: The cluster's name in the kubeconfig.
-        server: The API server's URL.
     """
 
     def __init__(self, kubeconfig: Path) -> None:

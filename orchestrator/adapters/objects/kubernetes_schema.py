@@ -14,6 +14,5 @@ SCHEMA_PATH = Path(__file__).with_name("kubernetes_schema.json")
 
 
 def read_schema() -> Schema:
-    """Read the schema table that ships with the package."""
     table = json.loads(SCHEMA_PATH.read_bytes())
     return Schema(table["kinds"], table["structs"])

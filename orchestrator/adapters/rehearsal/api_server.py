@@ -83,11 +83,9 @@ class TemporaryApiServer:
 
     @property
     def is_ready(self) -> bool:
-        """Whether `/readyz` reports that the server is ready."""
         return self._get("/readyz", "text/plain")[0] == HTTPStatus.OK
 
     def get(self, path: str, media_type: str = JSON) -> ApiResponse:
-        """Send a GET request that accepts the given media type, and return the response."""
         return read_api_response(*self._get(path, media_type))
 
     def _get(self, path: str, media_type: str) -> tuple[int, str]:

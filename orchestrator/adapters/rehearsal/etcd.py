@@ -67,12 +67,10 @@ wait # a signal interrupts the first wait
 
 @dataclass(frozen=True, slots=True)
 class EtcdBinaries:
-    """The etcd binaries for a rehearsal, a trial restore that tests a snapshot.
+    """The etcd binaries for a rehearsal.
 
     Attributes:
-        etcd: The path of the etcd server.
         tool: The path of the tool that restores a snapshot: etcdutl or etcdctl.
-        version: The server's version.
     """
 
     etcd: str
@@ -159,7 +157,6 @@ class TemporaryEtcd:
 
     @property
     def is_restored(self) -> bool:
-        """Whether etcdutl or etcdctl has restored the snapshot."""
         return (self.directory / _RESTORED).exists()
 
     def has_exited(self, client: str = "") -> bool:

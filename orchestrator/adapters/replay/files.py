@@ -27,7 +27,6 @@ class TemporaryScratch:
         self.write = file.write
 
     def view(self) -> memoryview:
-        """Return all bytes written so far."""
         if self._file.tell() != len(self._view):
             self._file.flush()
             self._view = memoryview(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
@@ -51,7 +50,6 @@ class RequestRecorder:
         self._scratch = scratch
 
     def add(self, entry: RaftEntry) -> None:
-        """Record an entry."""
         self._scratch.write(_ENTRY_HEADER.pack(entry.raft_index, len(entry.data)) + entry.data)
 
     def requests(self, last_index: int) -> Iterator[bytes]:

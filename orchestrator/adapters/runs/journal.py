@@ -1,7 +1,6 @@
 """The journal: the operator's local record of a run, with one checksummed line per event.
 
-A run is one execution of a plan. Each command that starts or resumes the run is an attempt, and writes an `attempt`
-event before its other events.
+Each attempt writes an `attempt` event before its other events.
 
 Each line consists of a checksum, a space and the event as JSON. The checksum is the first 16 hex digits of the JSON's
 sha256. The journal is only history, because the state of a run is on the hosts. The run therefore never waits for an
@@ -45,7 +44,6 @@ class FileJournal:
 
     @property
     def directory(self) -> Path:
-        """The directory that contains the journal file."""
         return self._directory
 
     def write(self, kind: str, **fields: Any) -> None:

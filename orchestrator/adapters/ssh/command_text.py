@@ -1,7 +1,6 @@
 """Builds the text that is sent to a host's shell. This is the only place where values become command lines.
 
-A query is a command that only reads. An action is a command that changes the host. The files host.sh and act.sh are in
-`templates/`: host.sh defines shell functions, and act.sh runs an action detached from the connection.
+templates/host.sh defines shell functions, and templates/act.sh runs an action detached from the connection.
 """
 
 from __future__ import annotations

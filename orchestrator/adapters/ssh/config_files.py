@@ -53,8 +53,6 @@ def read_config(files: Sequence[str], address: str, user: str | None = None, por
 
 
 class _Reader:
-    """Passes the options that apply to one address to a builder."""
-
     def __init__(self, address: str, builder: SettingsBuilder) -> None:
         self._address = address
         self.builder = builder
@@ -137,7 +135,6 @@ def _matches(name: str, patterns: str) -> bool:
 
 
 def _find_files(pattern: str) -> list[Path]:
-    """Return the files that an `Include` names."""
     directory = Path.home() / ".ssh"
     names = glob.glob(os.path.expanduser(pattern), root_dir=directory, recursive=True)  # noqa: PTH111, PTH207 - absolute
     return [directory / name for name in sorted(names) if (directory / name).is_file()]

@@ -78,10 +78,6 @@ class SshError(Exception):
 
     This error never leaves the SSH adapter. The methods that implement the interfaces in `ports` convert it to a return
     value.
-
-    Attributes:
-        failure: The kind of failure, such as an unreachable host or a refused login.
-        detail: The message for the operator.
     """
 
     def __init__(self, failure: Failure, detail: str) -> None:
@@ -90,7 +86,6 @@ class SshError(Exception):
         self.detail = detail
 
     def to_output(self) -> Output:
-        """Return this failure as the output of a command that has no exit code."""
         return Output(None, failure=self.failure, detail=self.detail)
 
 
@@ -108,7 +103,6 @@ class Connection:
         host_key: The fingerprint of the key that the host presented. It is set only if the key is trusted, or if no key
             is known for the host yet.
         public_key: The trusted host key in known_hosts format, after a successful login.
-        login: The name of the user who is logged in.
     """
 
     def __init__(self, endpoint: Endpoint, via: Connection | None, timeouts: Timeouts) -> None:

@@ -29,7 +29,6 @@ class SshFileDistributor:
         hosts: For each connected host, a function that returns its ``RelayHost``. The function may be called only after
             ``Remote.settle`` has taken over the host.
         relay: The SSH routes between the masters, and the compression to use.
-        limit: The limit on this machine's upload bandwidth.
     """
 
     hosts: Mapping[str, Callable[[], RelayHost]]
@@ -39,7 +38,6 @@ class SshFileDistributor:
     _part_paths: dict[str, str] = field(default_factory=dict)
 
     def is_connected(self, host: str) -> bool:
-        """Return whether there is a connection to the host."""
         return host in self.hosts
 
     async def received_bytes(self, host: str, job: TransferJob) -> int | ActionOutcome:

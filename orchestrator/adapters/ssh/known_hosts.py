@@ -127,7 +127,6 @@ class HostKeyCheck(asyncssh.SSHClient):
             self.required_auth_method = self.required_auth_method or method
 
     def second_factor_message(self) -> str:
-        """Return the error message for a host that requires more than a key to log in."""
         return (
             f"the host asks for more than a key ({self.required_auth_method}), but a run logs in many "
             "times: allow this user to log in"
@@ -135,7 +134,6 @@ class HostKeyCheck(asyncssh.SSHClient):
         )
 
     def untrusted_key_message(self) -> str:
-        """Return why the presented key is not trusted, and what the operator can do about it."""
         if self.presented_key is None:
             return "it has no host key of an accepted type"
         presented = f"{self.presented_key.get_algorithm()} {fingerprint(self.presented_key)}"
@@ -172,7 +170,6 @@ class HostKeyCheck(asyncssh.SSHClient):
         return endpoint.known_as if endpoint.port == DEFAULT_PORT else f"[{endpoint.known_as}]:{endpoint.port}"
 
     def _advice_to_add(self) -> str:
-        """Return instructions for verifying the host's key and adding it to a known_hosts file."""
         endpoint = self._endpoint
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"

@@ -13,9 +13,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
+from orchestrator.adapters.ssh.compression import BandwidthLimit
 from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
+from orchestrator.adapters.ssh.distributor import SshFileDistributor
 from orchestrator.adapters.ssh.openssh import SshConfigResolver
 from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.ssh.remote import SshRemote
@@ -23,11 +25,8 @@ from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.timeouts import CONNECT_S
+from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import Connections
-
-if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.distributor import SshFileDistributor
-    from orchestrator.core.transfer.relay import Relay
 
 MAX_CONCURRENT_LOGINS = 16
 """The number of login slots.
@@ -150,9 +149,6 @@ class ConnectionPool:
         ``relay`` has the SSH routes between the masters. ``bytes_per_s`` limits this machine's upload rate, unless it
         is 0. Call ``Remote.settle`` on each host before sending to it.
         """
-        from orchestrator.adapters.ssh.compression import BandwidthLimit
-        from orchestrator.adapters.ssh.distributor import SshFileDistributor  # most commands transfer nothing
-
         return SshFileDistributor(
             {name: remote.relay_host for name, remote in self._remotes.items()}, relay, BandwidthLimit(bytes_per_s)
         )

@@ -3,8 +3,7 @@
 The data is streamed into a partial file, so an interrupted push can resume. The push succeeds only if the finished
 file has the expected sha256. On the host, the shell functions of `templates/host.sh` do the work.
 
-A *run* is one execution of a plan, and each command that starts or resumes the run is a new *attempt*. Within one
-attempt, an interrupted push is repeated. Each repetition is a *try*.
+Within one attempt, an interrupted push is repeated. Each repetition is a *try*.
 """
 
 from __future__ import annotations
@@ -40,10 +39,7 @@ class PushTarget:
 
     Attributes:
         state_dir: The directory on the host that holds the state of all runs.
-        run: The ID of the run that pushes the file.
         attempt: The ID of the run's current attempt. The host rejects the file if a newer attempt has taken over.
-        path: The final path of the file.
-        sha256: The expected hash of the file.
     """
 
     state_dir: str

@@ -1,6 +1,6 @@
 """Copies a file to several hosts along a chain: the first host receives it, and each host forwards it to the next.
 
-The laptop (the operator's machine) controls each host over that host's own connection, which also carries the progress
+The laptop controls each host over that host's own connection, which also carries the progress
 reports. Only the file's data flows from host to host, over *links*: one link joins a sender to a receiver. A sender
 logs in to its receiver with OpenSSH, using a temporary key that is created on the sender and never leaves it.
 
@@ -48,9 +48,8 @@ class RelayHost:
     """What a chain needs in order to run commands on one host.
 
     Attributes:
-        shell: The object that runs commands on the host.
         functions: The shell code that defines the functions of host.sh and relay.sh.
-        state_dir: The directory on the host that holds the state of all runs. A run is one execution of a plan.
+        state_dir: The directory on the host that holds the state of all runs.
         run: The ID of the run that last took over the host with ``Remote.settle``.
     """
 
@@ -67,11 +66,9 @@ class SshChainTransfer:
     Attributes:
         hosts: For each connected host, a function that returns its ``RelayHost``.
         relay: The links between the masters, and the compression to use.
-        limit: The limit on the laptop's upload bandwidth.
         part_paths: The path of each host's partial file, which holds the bytes received so far.
         chain: The first sender, the receiving hosts in order, and the offset at which the transfer starts.
         job: The file to copy, and its path on each host.
-        observer: The listener for progress, results and failed links.
         name: A unique name for this transfer's working directory on the hosts.
     """
 

@@ -1,11 +1,4 @@
-"""Runs queries, actions and file transfers on one host over SSH.
-
-A *query* is a command that only reads. An *action* is the command with which a named step of a plan changes the host.
-An action runs detached, so it survives a broken connection.
-
-A *run* is one execution of a plan, and each command that starts or resumes the run is a new *attempt*. An attempt first
-*settles* the host: it takes the host over and *fences* the older attempts, so that the host rejects their actions.
-"""
+"""Runs queries, actions and file transfers on one host over SSH. An action survives a broken connection."""
 
 from __future__ import annotations
 
@@ -16,7 +9,6 @@ import math
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import asyncssh
 
@@ -27,6 +19,8 @@ from orchestrator.adapters.ssh.command_text import (
     query_argv_and_stdin,
 )
 from orchestrator.adapters.ssh.connection import SshError
+from orchestrator.adapters.ssh.push import Pusher, PushTarget
+from orchestrator.adapters.ssh.relay import RelayHost
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import CHUNK_BYTES, wait_and_read_stderr
 from orchestrator.core.inventory.inventory import Host
@@ -43,9 +37,6 @@ from orchestrator.core.runs.markers import fenced_message, parse_action_output, 
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from orchestrator.core.timeouts import ACTION_GRACE_S, SLACK_S
 from orchestrator.ports import HostReadError, Progress, PushSource
-
-if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.relay import RelayHost
 
 log = logging.getLogger(__name__)
 
@@ -65,7 +56,6 @@ class SshRemote:
 
     @property
     def name(self) -> str:
-        """The host's name in the inventory."""
         return self._host.name
 
     async def query(self, command: Command) -> Output:
@@ -160,8 +150,6 @@ class SshRemote:
         self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> ActionOutcome:
         """Copy a file to ``path`` on the host and verify its sha256. A copy with the wrong hash is deleted."""
-        from orchestrator.adapters.ssh.push import Pusher, PushTarget  # most commands transfer nothing
-
         if self._fenced_by:
             return ActionOutcome(ActionResult.FENCED, detail=fenced_message(self._fenced_by))
         try:
@@ -173,8 +161,6 @@ class SshRemote:
 
     def relay_host(self) -> RelayHost:
         """Return what is needed to forward a file through this host to other hosts. Call ``settle`` first."""
-        from orchestrator.adapters.ssh.relay import RelayHost
-
         return RelayHost(
             self._shell, f"{self._functions}\n{self._relay_functions}", self._host.paths.state, self._require_run()
         )
@@ -231,7 +217,6 @@ class SshRemote:
         self._shell.keep_shells_ready()
 
     async def close(self) -> None:
-        """Stop the heartbeat and close the host's connections."""
         await self._stop_heartbeat()
         await self._shell.close()
 

@@ -55,7 +55,6 @@ class Endpoint:
 
     @property
     def port(self) -> int:
-        """The port of the sshd."""
         return self.settings.port
 
     @property

@@ -123,10 +123,8 @@ class SessionOpener:
             return None
 
     def abort(self) -> None:
-        """Drop all connections without waiting for the host."""
         for connection in self._connections:
             connection.abort()
 
     async def close(self) -> None:
-        """Close all connections."""
         await asyncio.gather(*(connection.close() for connection in self._connections))

@@ -171,7 +171,6 @@ class Shell:
         self._ready_shells.keep(READY_SHELL_COUNT)
 
     async def close(self) -> None:
-        """Close the waiting shells and the connections."""
         self._ready_shells.drop()
         await self._sessions.close()
 
@@ -349,7 +348,6 @@ class Shell:
         return process.returncode if process.returncode >= 0 else 128 - process.returncode
 
     def unreachable_error(self, reason: str) -> SshError:
-        """Return an error that reports the host as unreachable for the given reason."""
         return SshError(Failure.UNREACHABLE, f"{self.connection.endpoint.name}: {reason}")
 
     def _sudo_error(self, reason: str) -> SshError:

@@ -1,4 +1,4 @@
-"""Store backups in a directory on the laptop (the operator's machine).
+"""Store backups in a directory on the laptop.
 
 A backup first arrives under a temporary name, as a part file (`NAME.part`). Each finished backup has a metadata file
 next to it. Only the owner can read the files.
@@ -37,7 +37,6 @@ class BackupDirectory:
 
     Attributes:
         progress_label: Empty, because there is no upload whose progress could be shown.
-        spool: The writer of part files in this directory.
     """
 
     progress_label = ""
@@ -100,7 +99,6 @@ class BackupDirectory:
         return copy_path
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
-        """Return the backups of the given cluster, or of all clusters."""
         return list_local_backups(self.path, cluster)
 
     async def remove(self, file: str) -> None:
@@ -133,12 +131,10 @@ class LocalSnapshot:
         self._path = path
 
     async def size_bytes(self) -> int:
-        """Return the size of the file."""
         with self._translated_errors():
             return self._path.stat().st_size
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the whole file in chunks."""
         with self._translated_errors(), self._path.open("rb") as file:
             while chunk := file.read(_CHUNK_BYTES):
                 yield chunk

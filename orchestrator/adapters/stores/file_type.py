@@ -45,7 +45,6 @@ def require_snapshot_file(path: Path) -> None:
 
 
 def is_encrypted(path: Path) -> bool:
-    """Return whether the file is encrypted with age."""
     with path.open("rb") as file:
         return file.read(HEAD_BYTES).startswith(age.MAGIC_PREFIXES)
 

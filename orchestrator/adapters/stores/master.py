@@ -57,7 +57,6 @@ class MasterSnapshot:
         return size_bytes
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the whole file in chunks."""
         size_bytes = await self.size_bytes()
         try:
             async for chunk in self._remote.read(self._path, size_bytes):
@@ -66,7 +65,6 @@ class MasterSnapshot:
             raise OrchestratorError(str(error), suggest_retry()) from error
 
     async def read_metadata(self) -> bytes:
-        """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
         path = metadata_path_for(self._path)
         if not path:
             return b""

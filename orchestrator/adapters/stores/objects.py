@@ -119,7 +119,6 @@ class ObjectStoreFiles:
         )
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
-        """Return the backups of the given cluster, or of all clusters, sorted by name."""
         backups = []
         with self._translated_errors(f"cannot list the backups in {self._location}"):
             async for page in obstore.list(self._store, self._location.key or None):
@@ -140,7 +139,6 @@ class ObjectStoreFiles:
             return b""
 
     async def remove(self, file: str) -> None:
-        """Delete a backup object, its metadata and its secrets archive."""
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
             for name in backup_file_names(file):
                 with contextlib.suppress(FileNotFoundError):
@@ -152,13 +150,11 @@ class ObjectStoreFiles:
             return (await obstore.head_async(self._store, self._location.key))["size"]
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the object at this location in chunks."""
         with self._translated_errors(f"cannot read {self._location}"):
             async for chunk in self._download(self._location.key):
                 yield chunk
 
     async def read_metadata(self) -> bytes:
-        """Return the content of the snapshot's metadata object, or empty bytes if it cannot be read."""
         if key := metadata_path_for(self._location.key):
             with contextlib.suppress(BaseError, OSError):
                 if (await obstore.head_async(self._store, key))["size"] <= MAX_METADATA_BYTES:

@@ -185,7 +185,6 @@ class SftpFiles:
         return content
 
     async def remove(self, file: str) -> None:
-        """Delete a backup file, its metadata file and its secrets archive."""
         with self._translated_errors(f"{self._location}: cannot remove {file}"):
             for name in backup_file_names(file):
                 with contextlib.suppress(asyncssh.SFTPNoSuchFile):
@@ -200,7 +199,6 @@ class SftpFiles:
         return attrs.size or 0
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the file at this location in chunks."""
         with self._translated_errors(f"cannot read {self._location}"):
             async for chunk in self._read_chunks(self._base_path):
                 yield chunk
@@ -212,7 +210,6 @@ class SftpFiles:
                 yield chunk
 
     async def read_metadata(self) -> bytes:
-        """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
         if path := metadata_path_for(self._base_path):
             with contextlib.suppress(asyncssh.Error, OSError):
                 async with self._client.open(path, "rb") as file:

@@ -79,7 +79,6 @@ class _HashThread(threading.Thread):
         self._digest = hash_file(self._buffer, self._progress)
 
     def result(self) -> FileDigest:
-        """Wait for the digest and return it."""
         self.join()
         assert self._digest is not None
         return self._digest

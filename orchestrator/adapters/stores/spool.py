@@ -49,7 +49,6 @@ class Spool:
         return self.path / f"{name}.part"
 
     def free_bytes(self) -> int:
-        """Return the free space on the directory's disk."""
         return shutil.disk_usage(self.path).free
 
     def disk_space_problem(self, size_bytes: int) -> str:
@@ -87,7 +86,6 @@ class Spool:
         return digest.hexdigest()
 
     def discard(self, name: str) -> None:
-        """Delete a part file, if there is one."""
         self.part_path(name).unlink(missing_ok=True)
 
 
@@ -152,5 +150,4 @@ def _lock_directory(directory: Path, *, wait: bool = False) -> Iterator[bool]:
 
 
 def cannot_write_error(path: Path, error: OSError) -> UsageError:
-    """Return the error to raise when ``path`` cannot be written."""
     return UsageError(f"cannot write {path}: {error.strerror}")

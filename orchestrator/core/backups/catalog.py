@@ -53,7 +53,6 @@ class _CommonMetadata(Frozen):
     Values that could not be read are empty, or absent from ``shared_files``.
 
     Attributes:
-        format: The version of the metadata format.
         host: The master from which the backup was taken.
         member: The name of that master's etcd member.
         shared_files: The sha256 of each file that all masters must share, by path. These are the CAs, the
@@ -83,7 +82,6 @@ class BackupMetadata(_CommonMetadata):
 
     @property
     def file(self) -> SnapshotFacts | FileFingerprint:
-        """The size and sha256 of the stored file."""
         return self.packed or self.snapshot
 
     @property
@@ -106,7 +104,6 @@ class ScheduledBackupMetadata(_CommonMetadata):
 
     @property
     def file(self) -> FileFingerprint:
-        """The size and sha256 of the stored file."""
         return self.packed or self.snapshot
 
 
@@ -118,7 +115,6 @@ class StoredBackup:
         name: The backup's name, which is ``file`` without its suffixes.
         taken_at_s: When the backup was taken, or 0 if neither its name nor its metadata gives the time.
         good: Whether the backup has metadata and its file has the recorded size.
-        file: The name of the backup's file.
         metadata_error: Why the metadata file cannot be read, if it exists but is invalid.
     """
 
@@ -146,7 +142,6 @@ class StoredBackup:
 
 
 def format_metadata(metadata: BackupMetadata | ScheduledBackupMetadata) -> str:
-    """Return the content of a backup's metadata file."""
     return canonical_json(metadata) + "\n"
 
 
@@ -179,7 +174,6 @@ def backup_file_names(file: str) -> tuple[str, ...]:
 
 
 def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
-    """Describe a stored backup from its file name, its size and the content of its metadata file."""
     metadata, metadata_error, name = None, "", strip_backup_suffix(file)
     try:
         metadata = read_backup_metadata(metadata_text) if metadata_text.strip() else None

@@ -58,7 +58,6 @@ class ConsistencyResult:
 
     @property
     def description(self) -> str:
-        """A sentence that says what was compared and with what result."""
         if self.revision is None:
             compared = "cluster ids only: one was compacted past the last revision of another"
         else:

@@ -51,7 +51,6 @@ class HostPaths:
     """What a host reports about the archive's paths.
 
     Attributes:
-        existing: The archived paths that exist on the host.
         missing_owners: The archive's users and groups that do not exist on the host.
     """
 

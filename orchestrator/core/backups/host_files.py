@@ -18,8 +18,6 @@ MAX_HOST_FILES_BYTES = 32 << 20
 
 
 class FileKind(StrEnum):
-    """The types of entry that an archive can contain."""
-
     FILE = "file"
     DIRECTORY = "folder"
     LINK = "link"
@@ -34,7 +32,6 @@ class HostFile:
         group: The group's name. It is empty if only the numeric id is known.
         label: The SELinux label, if any.
         modified_s: The modification time, in seconds since 1970.
-        target: The target, if this is a link.
     """
 
     path: str
@@ -54,7 +51,6 @@ class ArchiveMetadata(Frozen):
     """The metadata of an archive.
 
     Attributes:
-        format: The version of the archive format.
         folders: The paths of the files and directories that were to be archived, by host.
         shared_files: The sha256 of each file that all masters share, by path. These hashes identify the cluster.
     """

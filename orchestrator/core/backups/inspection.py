@@ -75,7 +75,6 @@ def ids_after_restore(initial_cluster: dict[str, tuple[str, ...]], token: str) -
 
 
 def verification_json(verification: Verification) -> VerificationDocument:
-    """Build the document for the result of `snapshot verify`."""
     return VerificationDocument(**{name: getattr(verification, name) for name in Verification.model_fields})
 
 

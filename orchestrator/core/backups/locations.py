@@ -15,15 +15,12 @@ _ON_HOST = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<path>/.*)")
 
 @dataclass(frozen=True, slots=True)
 class LocalLocation:
-    """A path on this laptop."""
-
     path: str
 
     def __str__(self) -> str:
         return self.path
 
     def child(self, name: str) -> LocalLocation:
-        """Return the location of ``name`` in this directory."""
         return LocalLocation(posixpath.join(self.path, name))
 
 
@@ -38,7 +35,6 @@ class HostLocation:
         return f"{self.host}:{self.path}"
 
     def child(self, name: str) -> HostLocation:
-        """Return the location of ``name`` in this directory."""
         return HostLocation(self.host, posixpath.join(self.path, name))
 
 
@@ -56,7 +52,6 @@ class SftpLocation:
         return f"sftp://{self.login}/{self.path.removeprefix('/')}"
 
     def child(self, name: str) -> SftpLocation:
-        """Return the location of ``name`` in this directory."""
         return SftpLocation(self.login, posixpath.join(self.path, name))
 
 
@@ -72,7 +67,6 @@ class ObjectStoreLocation:
         return f"{self.scheme}://{self.bucket}/{self.key}"
 
     def child(self, name: str) -> ObjectStoreLocation:
-        """Return the location of ``name`` under this prefix."""
         return ObjectStoreLocation(self.scheme, self.bucket, posixpath.join(self.key, name))
 
 

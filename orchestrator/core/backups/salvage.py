@@ -45,7 +45,6 @@ class SalvageCandidate:
 
     @property
     def description(self) -> str:
-        """The term and the index of the last entry, and the time of the last write, as text."""
         written = f", written {format_utc(self.written_s)}" if self.written_s else ""
         return f"term {self.end.term}, index {self.end.index}{written}"
 

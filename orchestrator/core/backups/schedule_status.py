@@ -22,8 +22,6 @@ from orchestrator.frozen import Frozen
 
 
 class JobOutcome(Enum):
-    """How the newest scheduled backup or verification ended."""
-
     NEVER_RAN = auto()
     GOOD = auto()
     SKIPPED = auto()
@@ -58,7 +56,6 @@ class VerificationStatus(Frozen):
 
     @property
     def failed(self) -> bool:
-        """Whether the newest verification failed."""
         return JobOutcome.parse(self.last) is JobOutcome.FAILED
 
 
@@ -71,12 +68,10 @@ class MasterSchedule:
     Attributes:
         files: The content of each of the schedule's files, by path.
         active: Whether all of the schedule's timers are running.
-        systemd: Whether the master runs systemd.
         now_s: When the master was queried.
         good_s: When the last good backup was taken. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
         last_s: When the newest backup job ran.
         last: How that job ended: `good`, `failed REASON` or `skipped REASON`.
-        directory: Where the master stores its backups.
         verification: The status of the verifications, or None if the master verifies no backups.
         wal: The status of the WAL archive, or None if the master archives no WAL.
     """
@@ -206,12 +201,10 @@ class BackupStatus(Frozen):
 
     @property
     def outcome(self) -> JobOutcome:
-        """How the newest backup job ended."""
         return JobOutcome.parse(self.last)
 
     @property
     def missed_backup(self) -> bool:
-        """Whether the newest backup job failed or was skipped."""
         return self.outcome in (JobOutcome.SKIPPED, JobOutcome.FAILED)
 
     @property
@@ -228,7 +221,6 @@ class BackupStatus(Frozen):
 
     @property
     def is_future_dated(self) -> bool:
-        """Whether the last good backup is dated in the future."""
         return self.good_at_s is not None and self.age_s is None
 
 

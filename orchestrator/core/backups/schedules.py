@@ -42,8 +42,6 @@ class ScheduleSettings:
 
     Attributes:
         period_s: The time between two backups on one master.
-        master_count: The number of masters that take backups.
-        directory: Where each master stores its backups.
         keep: How many backups to keep, or None for no limit.
         keep_days: For how many days to keep backups, or None for no limit.
         on_failure: The systemd unit to start if a backup fails. It may be empty.
@@ -64,7 +62,6 @@ class ScheduleSettings:
 
     @property
     def age_options(self) -> tuple[str, ...]:
-        """The command-line options that make `age` encrypt to the keys in ``encrypt_to``."""
         return tuple(word for key in self.encrypt_to for word in ("-r", key))
 
 

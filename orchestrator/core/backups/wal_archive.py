@@ -150,7 +150,6 @@ def describe_window(window: WalWindow) -> str:
 
 
 def describe_gap(gap: WalGap) -> str:
-    """Describe a gap by its time and its first missing segment."""
     return f"gap after {format_utc(gap.after_s)}: segment {gap.segment} is missing"
 
 
@@ -180,7 +179,6 @@ class WalStatus(Frozen):
 
     @property
     def summary(self) -> str:
-        """The windows and the archive's size, in words."""
         texts = [describe_window(window) for window in self.windows]
         if not any(window.is_live for window in self.windows):
             texts.append("the live WAL continues no backup of this master yet")

@@ -54,7 +54,6 @@ class ApiResponse:
 
     @property
     def is_success(self) -> bool:
-        """Whether the status indicates success."""
         return 200 <= self.status < 300
 
     @property
@@ -67,7 +66,6 @@ class ApiResponse:
 
 
 def read_api_response(status: int, body: str) -> ApiResponse:
-    """Build a response from an HTTP status and a JSON body."""
     with suppress(ValueError, RecursionError):
         document = json.loads(body)
         if isinstance(document, dict):
@@ -110,7 +108,6 @@ def batch_requests(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiReque
 
 
 def api_request_script(access: ApiAccess, requests: Sequence[ApiRequest]) -> Script:
-    """Return the host script that forwards these requests to the API server."""
     values: dict[str, str | tuple[str, ...]] = {
         "memory": "/run",
         "port": str(access.port),

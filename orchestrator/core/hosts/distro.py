@@ -151,9 +151,7 @@ class ControlPlaneSetup(Protocol):
         """Return the command that starts controller-manager and scheduler, or None if they start together with etcd."""
         ...
 
-    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
-        """Return how the host runs controller-manager and scheduler."""
-        ...
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +177,6 @@ class Distro:
 
     @property
     def allows_separate_api_hosts(self) -> bool:
-        """Whether API servers may run on hosts that have no etcd member."""
         return self.control.allows_separate_api_hosts
 
     def host_query(self, host: Host) -> Script:
@@ -256,7 +253,6 @@ class Distro:
         return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)
 
     def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
-        """Return ``host_facts`` completed with the output of the second query."""
         return parse_host.read_volume(host_facts, facts)
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:

@@ -26,11 +26,9 @@ class EtcdConfig:
     """One member's configuration, from the manifest or unit that starts it. All paths are paths on the host.
 
     Attributes:
-        member: The member's name.
         peer_url: The first of the member's peer URLs, in etcd's own sort order.
         client_url: The first of the member's advertised client URLs.
         initial_cluster: Maps each member's name to its comma-separated peer URLs.
-        token: The initial cluster token.
         data: The data volume, which is the directory on the host that contains ``member_path``.
         member_path: etcd's `member` directory, which holds the database.
         peer_tls: The files to present when connecting to the peer port.

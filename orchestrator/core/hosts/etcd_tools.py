@@ -27,7 +27,6 @@ class RestoreTool:
     """One restore tool.
 
     Attributes:
-        place: Where the tool was found.
         path: The path on the host or inside the container, or the name of the image.
         version: The tool's version; empty for a tool in an image.
     """
@@ -38,7 +37,6 @@ class RestoreTool:
 
     @property
     def description(self) -> str:
-        """A description of the tool for messages."""
         descriptions = {
             ToolLocation.HOST: self.path,
             ToolLocation.RUNNING: f"{self.path} from etcd's container",

@@ -1,14 +1,6 @@
 """Everything that the planner knows about one host: its machine, data volume, member, API server and run markers.
 
 The model is the same for every distribution. The ``distros`` package fills it from the output of the host's queries.
-
-These terms are used below:
-
-- The data volume is the directory on a master that contains etcd's data.
-- The state directory is where this program keeps its own files on a host.
-- A run is one execution of a plan, such as a restore. It stays open until it is finished or undone.
-- An attempt is one invocation of this program that works on a run. Resuming a run starts a new attempt.
-- Markers are the files in which runs record their state on a host.
 """
 
 from __future__ import annotations
@@ -78,7 +70,6 @@ class LiveMember:
     """The state that a running etcd member reports.
 
     Attributes:
-        cluster_id: The id of its etcd cluster.
         members: The peer URLs of each member of its cluster, by ``member_key``.
         revision: Its current revision; 0 if it did not report one in time.
         has_quorum: Whether it is in contact with a quorum.
@@ -150,17 +141,12 @@ class MachineFacts:
     Attributes:
         clock_offset_s: A lower bound on how far the host's clock is ahead of the operator's; NaN if it was unreadable.
         missing_tools: The commands that were looked for but are not on the PATH.
-        systemd: Whether the host runs systemd.
         kills_user_processes: Whether logind kills a user's processes at logout.
         live_restore: Whether Docker leaves containers running when it stops.
-        units: The state of each relevant systemd unit.
         units_sha256: One checksum over the files of those units, for detecting a change after a plan was made.
-        own_addresses: The IP addresses of the host's network interfaces.
         routed_addresses: The host's own addresses that are in the network of its default route.
         listens: The TCP ports on which a process listens.
         resolves: The addresses to which each peer's name resolves on this host.
-        hosts_file: The content of the hosts file.
-        state_disk: The filesystem of the state directory.
         noexec: Whether the filesystem of the state directory is mounted noexec.
         unsafe_state_paths: The components of the state directory's path that users other than root can change.
         sudo_logs: Whether sudo logs its input.
@@ -215,7 +201,6 @@ class VolumeFacts:
         owner: The ownership of etcd's `member` directory as `UID:GID MODE LABEL`. MODE is octal, and LABEL is the
             SELinux label or `?`.
         members_on_disk: The paths of the `member` directories in the data volume that contain a database.
-        data_entries: The names of the entries in the data volume.
         member_links: Symbolic links among the member's files.
         mounts_within: Mount points among the member's files.
     """
@@ -245,8 +230,6 @@ class MemberFacts:
             was made.
         other_data: The path of the data volume according to a second source, for cross-checking ``config``.
         other_source: The name of that second source, such as the agent's `validate` command; empty if there is none.
-        tools: The restore tools (etcdutl or etcdctl) that are available on the host.
-        trust: The master's certificates, and the checksums and names of its keys.
         missing_certificates: The paths of etcd's certificate files that cannot be read.
         installed: The version of the etcd binary on the host.
         live: The state that the running member reports; None if it does not respond.
@@ -319,14 +302,12 @@ class HostFacts:
 
     Attributes:
         host: The host's name in the inventory.
-        pods: The static pods of its kubelet.
         referenced_files: The files that the units and configuration of its control plane refer to.
         needs: The files, certificates and images that its control plane needs in order to start again.
         faults: Findings that explain why a configuration could not be read or used.
         unmet_prerequisites: Findings about other prerequisites of a restore that the host does not meet.
         restart_ends_pods: Whether restarting this worker's services (the restart policy `services`) also stops its
             containers, which ends their stale watches.
-        renewal: The command that renews the control plane's certificates, if the distribution has one.
     """
 
     host: str

@@ -52,7 +52,6 @@ class Kubelet:
 
 
 def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
-    """Parse the kubelet's part of a host's facts."""
     subject = re.search(r"system:node:([^\s,/]+)", facts.get("kubelet_subject", ""))
     return Kubelet(
         running_on=_runtimes_in(facts.get("pods_run_on", "")),
@@ -95,7 +94,6 @@ class StaticPod:
     """One manifest that kubelet runs, or that an unfinished restore has moved out of kubelet's directory.
 
     Attributes:
-        path: The path of the manifest.
         component: The component that the pod runs; None if the pod is not part of this control plane.
         flags: The name and value of each flag of the component's container. For a pod without a component, these are
             the first container's flags. Paths are translated to paths on the host.
@@ -118,7 +116,6 @@ class StaticPod:
 
     @property
     def file(self) -> str:
-        """The file name of the manifest."""
         return posixpath.basename(self.path)
 
 

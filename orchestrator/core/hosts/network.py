@@ -16,7 +16,6 @@ _ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # a 
 
 
 def url_host(url: str) -> str:
-    """Return the host name or IP address in a URL."""
     return urlsplit(url).hostname or ""
 
 
@@ -31,7 +30,6 @@ def url_ports(urls: str) -> frozenset[int]:
 
 
 def is_address(text: str) -> bool:
-    """Return whether the text is an IP address rather than a name."""
     try:
         ipaddress.ip_address(text)
     except ValueError:
@@ -48,7 +46,6 @@ def needs_resolving(name: str) -> bool:
 
 
 def is_loopback(text: str) -> bool:
-    """Return whether the text is a loopback address."""
     return is_address(text) and ipaddress.ip_address(text).is_loopback
 
 

@@ -24,7 +24,6 @@ class NewClusterSuspicion:
     """A suspicion that a member has started a new cluster, and the query that tests it.
 
     Attributes:
-        host: The master whose member is suspected.
         other: A master that has data and is not known to be in the suspected member's cluster.
         query: The script to run on ``other``. It searches that master's database for the kube-system UID of ``host``.
     """

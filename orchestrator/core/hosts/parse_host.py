@@ -1,8 +1,4 @@
-"""Parse the facts that every distribution shares: machine, disks, units, data volume and run markers.
-
-The data volume is the directory that contains etcd's data. Run markers are the files in which a run (a restore or a
-similar operation) records its state on a host. One of them is the claim, which reserves the host for that run.
-"""
+"""Parse the facts that every distribution shares: machine, disks, units, data volume and run markers."""
 
 from __future__ import annotations
 

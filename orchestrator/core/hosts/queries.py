@@ -34,7 +34,6 @@ class NameBudget:
 
 
 def peer_values(etcd: EtcdConfig) -> dict[str, str]:
-    """Return the script values for queries on the peer port."""
     tls = etcd.peer_tls
     return {
         "peer_url": etcd.peer_url,
@@ -65,7 +64,7 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
 def api_values(host: Host, facts: HostFacts, run: str) -> ScriptValues:
     """Return the script values for queries to the host's API server.
 
-    ``run`` is the id of a restore or similar operation. The script keeps private files in that run's directory.
+    The script keeps private files in that run's directory.
     """
     return {
         "port": str(facts.api.port),

@@ -41,7 +41,6 @@ class Trust:
     Peer connections, tokens and encrypted Secrets depend on these. The class holds no key material.
 
     Attributes:
-        certificates: etcd's certificates.
         files: The sha256 of each file that all masters must share, by path.
         encryption_keys: The provider and the name of each encryption key, such as `aescbc key1`; None if the API server
             has no encryption configuration.

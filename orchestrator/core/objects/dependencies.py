@@ -95,7 +95,6 @@ def token_service_account(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKe
 
 
 def runs_pods(value: Mapping[str, Json]) -> bool:
-    """Return whether the object is a pod or a workload that creates pods."""
     return built_in_kind(value) in _POD_SPEC_PATHS
 
 

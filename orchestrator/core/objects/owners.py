@@ -29,12 +29,10 @@ class Owner(NamedTuple):
 
 
 def owner_references(value: Mapping[str, Json]) -> list[OwnerReference]:
-    """Return the owner references of an object."""
     return value["metadata"].get("ownerReferences") or []
 
 
 def distinct_owners(values: ObjectsByKey) -> list[Owner]:
-    """Return the distinct owners of these objects, sorted."""
     return sorted(
         {
             Owner(ref["apiVersion"], ref["kind"], key.namespace, ref["name"], ref["uid"])

@@ -60,7 +60,6 @@ class RecoveryItem:
     Attributes:
         reason: An explanation of the action for the user. It never contains the object's data.
         value: The body of the request that writes the object.
-        snapshot_uid: The UID that the object has in the snapshot.
         pending_owners: References, with their old UIDs, to owners that the recovery has yet to create.
         managed_fields: The managedFields to restore after the object is created.
         write_order: Among the objects of one resource, those with a lower number are written first.
@@ -87,7 +86,6 @@ class RecoveryItem:
         return self.was_encrypted or self.key.resource == "secrets"
 
     def with_remark(self, text: str) -> RecoveryItem:
-        """Return the item with ``text`` appended to its ``reason``."""
         return replace(self, reason=f"{self.reason}; {text}" if self.reason else text)
 
 
@@ -114,7 +112,6 @@ class RecoveryPlan:
 
     @property
     def items_to_write(self) -> tuple[RecoveryItem, ...]:
-        """The items that require a write to the cluster."""
         return tuple(item for item in self.items if item.action in WRITE_ACTIONS)
 
 

@@ -20,7 +20,6 @@ _WEBHOOK_FAILURE = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|
 
 
 def get_object_request(key: ObjectKey, api_version: str) -> ApiRequest:
-    """Return the request that reads one object."""
     return ApiRequest("GET", f"{_collection_path(key, api_version)}/{quote(key.name, safe='')}")
 
 
@@ -51,14 +50,12 @@ def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -
 
 
 def _collection_path(key: ObjectKey, api_version: str) -> str:
-    """Return the URL path of the collection that contains the object."""
     base = f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}"
     plural = api_resource(key.resource).rpartition("/")[2]
     return f"{base}/namespaces/{quote(key.namespace, safe='')}/{plural}" if key.namespace else f"{base}/{plural}"
 
 
 def metadata_patch_request(key: ObjectKey, api_version: str, metadata: Mapping[str, Json]) -> ApiRequest:
-    """Return the request that sets these fields of an object's metadata."""
     path = f"{get_object_request(key, api_version).path}?fieldManager=orchestrator"
     return ApiRequest("PATCH", path, {"metadata": metadata}, MERGE_PATCH)
 

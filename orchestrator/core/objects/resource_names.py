@@ -86,7 +86,6 @@ def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]])
 
 
 def kubectl_resource(key: ObjectKey) -> str:
-    """Return the name that kubectl uses for the object's resource."""
     return key.resource if "." in key.resource else api_resource(key.resource).rpartition("/")[2] or key.resource
 
 

@@ -46,7 +46,6 @@ class ObjectChange:
 
     @property
     def is_deletion(self) -> bool:
-        """Whether the object is deleted, or is being deleted."""
         return self.verb in (ChangeVerb.DELETING, ChangeVerb.DELETED)
 
 

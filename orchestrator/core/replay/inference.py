@@ -73,7 +73,6 @@ class _LastWrite:
     """The last write of a key, against which the conditions of later requests are evaluated.
 
     Attributes:
-        step: The number of the step that made the write.
         expected: The revision or version that the write's condition expected.
         highest_expected: The highest revision that any condition had expected so far. The write's revision is higher.
     """

@@ -22,8 +22,6 @@ class AtEnd:
 
 @dataclass(frozen=True, slots=True)
 class AtRevision:
-    """One of etcd's revisions."""
-
     revision: int
 
 

@@ -33,8 +33,6 @@ class UnreplayableEntryError(ValueError):
 
 
 class EntryConsumer(Protocol):
-    """Receives the sequence of entries."""
-
     @property
     def index(self) -> int:
         """The Raft index of the last entry that the consumer has."""

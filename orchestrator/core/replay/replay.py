@@ -54,7 +54,6 @@ class _OverlapEvidence:
         has_last_put: Whether an entry contains the snapshot's newest write.
         puts: The number of puts that were seen. A put that cannot fail counts as more than ``_MAX_FAILED_PUTS``.
         has_later_update: Whether an entry expects a revision that is newer than the snapshot.
-        entries: The number of overlapping entries that were seen.
         is_checked: Whether the WAL has passed ``Replay._check_overlap``.
     """
 
@@ -73,7 +72,6 @@ class Replay:
         on_request: Receives each applied entry that contains a request.
         last_entry: The last entry that was applied; None before the first.
         cluster_id: The cluster whose WAL was applied; empty before the first entry.
-        voters: The ids of the members that have a vote.
         side_effects: The accepted requests other than writes of keys, each with its Raft index.
         updates_checked: The number of Kubernetes updates that expected exactly the revision that the replay computed.
         terms: The (first Raft index, term) of each term.

@@ -51,7 +51,6 @@ class WalSource:
 
     Attributes:
         host: The master that has the directory; empty for the laptop.
-        kind: Whether this is a member's own WAL, one that a restore has set aside, or an archive.
         owner: The member that wrote the last segment; None if unknown, as when the segment is encrypted.
         end: The term and index of the last entry; None if they are unknown.
         written_s: When the last segment was last written, in seconds since 1970.

@@ -64,7 +64,6 @@ class RevisionClock:
 
     @property
     def first_time_s(self) -> float | None:
-        """The time of the first renewal."""
         return self._times_s[0] if self._times_s else None
 
     def revision_at(self, time_s: float, first_revision: int, last_revision: int) -> int:
