@@ -117,6 +117,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     frozenset[str]: lambda _: frozenset(("10.0.0.1", "fe80::1")),
     float: lambda _: 0.0,
     int: len,
+    memoryview: lambda text: memoryview(text.encode()),
     Host: lambda _: HOST,
     HostFacts: lambda _: HostFacts("master-1"),
     Iterable[StaticPod]: lambda _: builders.PODS,
