@@ -4,15 +4,8 @@
 #   client_url   the URL of this host's etcd; the remaining values are its address and TLS files
 # Uses etcd's gateway. If that is off or refuses, runs etcdctl from the host or from etcd's container.
 {% include "host/lib/query_client.sh" %}
-{% include "host/lib/etcd_tools.sh" %}
+{% include "host/lib/try_etcdctls.sh" %}
 alarm_request() { query_client POST /v3/maintenance/alarm "$1"; }
-disarm_with_etcdctl() {
-    set -- --endpoints "$client_url" ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"}
-    for etcdctl in $(find_etcdctls "$member"); do
-        if ETCDCTL_API=3 "$etcdctl" "$@" alarm disarm; then return 0; fi
-    done
-    return 1
-}
 tries_left=30
 while [ "$tries_left" -gt 0 ]; do
     response=$(alarm_request '{"action":"GET"}')
@@ -26,7 +19,7 @@ while [ "$tries_left" -gt 0 ]; do
         done
         ;;
     HTTP/*' 200 '*) exit 0 ;; # The request succeeded and lists no alarm.
-    HTTP/1.?' 4'*) if disarm_with_etcdctl; then exit 0; fi ;; # status 4xx: the gateway is off or refuses
+    HTTP/1.?' 4'*) if try_etcdctls alarm disarm; then exit 0; fi ;; # status 4xx: the gateway is off or refuses
     esac
     tries_left=$((tries_left - 1))
     sleep 1

@@ -3,7 +3,7 @@
 find_etcdctls() { # MEMBER: prints every working etcdctl, on the host or in the container of the etcd that has MEMBER open.
     pid=$(etcd_pid "$1") && exe=$(readlink "/proc/$pid/exe")
     # The last candidate is next to the running etcd's binary, in that process's file system.
-    for path in $(command -v etcdctl) /usr/local/bin/etcdctl "/proc/${pid:-self}/root${exe%/*}/etcdctl"; do
+    for path in "$(command -v etcdctl)" /usr/local/bin/etcdctl "/proc/${pid:-self}/root${exe%/*}/etcdctl"; do
         if tool_version "$path" >/dev/null; then echo "$path"; fi
     done
 }

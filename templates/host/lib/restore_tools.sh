@@ -6,7 +6,7 @@ restore_tools() {
     exe=
     if pid=$(etcd_pid "$1"); then exe=$(readlink "/proc/$pid/exe"); fi
     for name in etcdutl etcdctl; do
-        for path in $(command -v "$name") "/usr/local/bin/$name" "/opt/bin/$name" "${exe%/*}/$name"; do
+        for path in "$(command -v "$name")" "/usr/local/bin/$name" "/opt/bin/$name" "${exe%/*}/$name"; do
             version=$(tool_version "$path") || continue
             echo "host $version $path"
             break

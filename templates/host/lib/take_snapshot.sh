@@ -2,7 +2,7 @@
 # which streams the snapshot as lines of base64 (etcd 3.5, api/etcdserverpb/gw, rpc.pb.gw.go). If the gateway is off, as
 # in etcd 3.4 with a configuration file, uses etcdctl.
 {% include "host/lib/query_client.sh" %}
-{% include "host/lib/etcd_tools.sh" %}
+{% include "host/lib/try_etcdctls.sh" %}
 umask 077
 safety=$STATE/$RUN/safety.db
 if [ -e "$safety" ]; then exit 0; fi
@@ -22,10 +22,7 @@ save_with_gateway() { # CERT KEY
 }
 save_with_etcdctl() {
     rm -f "$safety.part"
-    set -- --endpoints "$client_url" ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"}
-    for etcdctl in $(find_etcdctls "$member"); do
-        if ETCDCTL_API=3 "$etcdctl" "$@" snapshot save "$safety.part"; then return 0; fi
-    done
+    try_etcdctls snapshot save "$safety.part"
 }
 if [ -n "$agent" ]; then
     may_run "$agent" || exit 1

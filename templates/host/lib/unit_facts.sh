@@ -10,7 +10,8 @@ environment_files() { # Prints the environment files in `properties`, in the ord
     echo "$properties" | while read -r line; do
         # PATH (ignore_errors=...)
         case $line in EnvironmentFile*=*) line=${line#EnvironmentFile*=} ;; *) continue ;; esac
-        for file in ${line% (ignore_errors=*}; do # PATH, which may be a pattern
+        IFS= # PATH may be a pattern, which must be expanded but not split at blanks.
+        for file in ${line% (ignore_errors=*}; do
             if [ -f "$file" ]; then echo "$file"; fi
         done
     done
@@ -23,12 +24,14 @@ unit_facts() {
     unit_settings=$(service_properties "$2")
     echo "$unit_settings" | fact "$1_unit"
     number=0
-    for file in $(environment_files); do
+    environment_files | while IFS= read -r file; do
         number=$((number + 1))
         fact "$1_environment_$number" <"$file"
-        unit_settings="$unit_settings
-$(cat "$file")"
     done
+    unit_settings=$(
+        printf '%s\n' "$unit_settings"
+        environment_files | while IFS= read -r file; do printf '%s\n' "$(cat "$file")"; done
+    )
 }
 # etcd_unit_facts: reports etcd's unit. Also sets `config` to the path of etcd's configuration file, whose content is
 # not in `unit_settings`.

@@ -16,7 +16,7 @@ import pytest
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, volume_values
-from tests.support.snapshots import Tools
+from tests.support.snapshots import INSTALLED_VERSION, Tools
 
 PRINT_VERSION = "echo etcdutl version: 9.9.9"
 
@@ -48,10 +48,19 @@ def test_tool_next_to_running_etcd_is_found(host: FakeHost, tmp_path: Path) -> N
         assert f"host 9.9.9 {tmp_path}/opt/etcdutl" in discovered_tools(host)
 
 
+def test_tool_on_path_is_found_in_a_directory_with_a_space(host: FakeHost, tmp_path: Path) -> None:
+    program = tmp_path / "my tools/etcdutl"
+    program.parent.mkdir()
+    program.write_text(f"#!/bin/sh\n{PRINT_VERSION}\n")
+    program.chmod(0o755)
+    host.environment["PATH"] = f"{program.parent}:{os.environ['PATH']}"
+    assert f"host 9.9.9 {program}" in discovered_tools(host)
+
+
 def test_stopped_etcd_reports_its_version(host: FakeHost, tmp_path: Path) -> None:
     program = shutil.copy(Tools().etcd, tmp_path / "etcd")
     values = volume_values(host.member.parent, host.member, "http://127.0.0.1:1", "http://127.0.0.1:1")
-    assert host.facts("observe/volume.sh", program=program, **values)["etcd_version"].strip() == "3.5.1"
+    assert host.facts("observe/volume.sh", program=program, **values)["etcd_version"].strip() == INSTALLED_VERSION
 
 
 @contextmanager

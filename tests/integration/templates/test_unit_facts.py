@@ -13,6 +13,11 @@ from tests.unit.distros.kubespray_host import ENV, WRAPPER, unit
 BINARY = "\x7fELF\x02\x01"
 
 
+def declare(host: FakeHost) -> Host:
+    paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
+    return Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
+
+
 def read_host(host: FakeHost, text: str, environment: str):
     """Return the facts of a host whose etcd unit runs a file with this text, and has this environment file."""
     (host.root / "etcd.env").write_text(environment)
@@ -26,8 +31,7 @@ def read_host(host: FakeHost, text: str, environment: str):
 *Id*) printf 'Id=etcd.service\\nLoadState=loaded\\nActiveState=active\\n' ;;
 esac""",
     )
-    paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
-    declared = Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
+    declared = declare(host)
     query = KUBEADM.host_query(declared)
     return KUBEADM.read_host(declared, host.facts(query.file, **query.values), 0.0)
 
@@ -47,3 +51,15 @@ def test_unit_may_run_wrapper_script_or_binary(host: FakeHost, text: str) -> Non
     assert etcd is not None
     data = "/srv/etcd" if text == WRAPPER else "/var/lib/etcd"
     assert (etcd.member, etcd.data, bool(etcd.program)) == ("etcd1", data, text != WRAPPER)
+
+
+def test_environment_files_are_read_from_a_pattern_with_a_space(host: FakeHost) -> None:
+    (host.root / "my settings").mkdir()
+    for name in ("a", "b"):
+        (host.root / f"my settings/{name}.env").write_text(f"ETCD_NAME={name}")
+    files = f"EnvironmentFiles={host.root}/my settings/*.env (ignore_errors=no)"
+    host.program("systemctl", f"printf 'LoadState=loaded\\n{files}\\n'")
+    host.program("busctl", "exit 1")
+    query = KUBEADM.host_query(declare(host))
+    facts = host.facts(query.file, **query.values)
+    assert [facts[f"etcd_environment_{number}"].strip() for number in (1, 2)] == ["ETCD_NAME=a", "ETCD_NAME=b"]
