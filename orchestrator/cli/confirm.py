@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from orchestrator.core.model.plan import PlanKind
 from orchestrator.errors import NotConfirmedError, suggest_retry
 
 if TYPE_CHECKING:
@@ -28,6 +27,7 @@ async def confirm_plan(
     from orchestrator.adapters.screen.layout import print_pairs
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.adapters.screen.reporters import stderr_console
+    from orchestrator.core.model.plan import PlanKind
     from orchestrator.core.report.plan import lost_lines, reboot_lines
 
     with cluster.reporter.suspended():

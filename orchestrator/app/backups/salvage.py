@@ -31,7 +31,7 @@ from orchestrator.core.backups.salvage import (
 )
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import ReplayFacts
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.replay.point import AtEnd
 from orchestrator.engine.observe import Observation

@@ -9,7 +9,7 @@ from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.health import query_hash_kv
 from orchestrator.core.checks.health import MAX_AUTO_COMPARE_BYTES
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import ReplayCheck
+from orchestrator.core.model.replay import ReplayCheck
 from orchestrator.core.replay.confirmation import parse_logged_hashes
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay

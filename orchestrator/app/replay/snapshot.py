@@ -19,7 +19,7 @@ from orchestrator.app.replay.checks import check_replay
 from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
-from orchestrator.core.model.plan import ReplayCheck, ReplayFacts
+from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
 from orchestrator.core.replay.point import AtTime, Point, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay

@@ -21,7 +21,8 @@ from orchestrator.app.sources.locations import fetch_snapshot, private_spool
 from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocation, SftpLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.plan import Plan, PlanKind, Push, ReplayFacts
+from orchestrator.core.model.plan import Plan, PlanKind, Push
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
 from orchestrator.errors import HaltedError, UsageError, suggest_external

@@ -18,7 +18,7 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
 
 if TYPE_CHECKING:
-    from orchestrator.core.model.plan import ReplayFacts
+    from orchestrator.core.model.replay import ReplayFacts
 
 LAPTOP = "laptop"
 """The name under which progress on this machine is shown, in place of a host's name."""

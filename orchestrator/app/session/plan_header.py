@@ -10,7 +10,8 @@ from orchestrator.adapters.build import build_id
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, ReplayFacts, StrategyName, ToolFile
+from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.transfer.relay import Relay

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool, can_restore
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked
-from orchestrator.core.model.plan import StrategyName
+
+if TYPE_CHECKING:  # `check` does not load the plan model
+    from orchestrator.core.model.plan import StrategyName
 
 
 @dataclass(frozen=True, slots=True)

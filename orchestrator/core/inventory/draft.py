@@ -8,8 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
-from jinja2 import DictLoader, Environment, StrictUndefined
-
 from orchestrator.core.inventory.values import Login
 
 _INVALID_NAME_CHARACTERS = re.compile(r"[^A-Za-z0-9._-]+")
@@ -177,6 +175,8 @@ _YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
 
 def render_draft(draft: Draft, templates: Mapping[str, str]) -> str:
     """Render the draft as commented YAML. Values are quoted or escaped as needed, because they may come from hosts."""
+    from jinja2 import DictLoader, Environment, StrictUndefined  # every command loads this module, but few need Jinja
+
     environment = Environment(  # noqa: S701 - this is YAML, not HTML
         loader=DictLoader(dict(templates)), undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )

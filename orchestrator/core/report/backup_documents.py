@@ -9,7 +9,7 @@ from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
-from orchestrator.core.model.plan import ReplayFacts
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 

@@ -18,7 +18,8 @@ from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.model.plan import Plan, ReplayFacts
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.report.backup_documents import (

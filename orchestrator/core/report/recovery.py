@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Literal
 
-from orchestrator.core.model.plan import ReplayFacts
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.text import pluralize, truncate_list

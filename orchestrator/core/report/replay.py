@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
-from orchestrator.core.model.plan import ReplayFacts
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.text import pluralize, printable
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.frozen import Document

@@ -23,8 +23,8 @@ from orchestrator.core.inventory.values import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.model.plan import ReplayFacts
 from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.rehearsal.api import ApiRehearsal

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.model.plan import ReplayCheck, ReplayFacts
+from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
 from orchestrator.core.replay.confirmation import parse_logged_hashes
 from orchestrator.core.replay.sources import (
     SourceKind,

@@ -1,0 +1,53 @@
+"""The record of a point-in-time recovery: what was replayed, how far, and which checks passed."""
+
+from __future__ import annotations
+
+from orchestrator.frozen import Frozen
+
+
+class ReplayCheck(Frozen):
+    """One check of a replay. A check that fails refuses the replay, so it has either passed or could not run."""
+
+    name: str
+    has_passed: bool
+    detail: str
+
+
+class ReplayFacts(Frozen):
+    """How a snapshot was made from an older one, the base, and from etcd's write-ahead log (WAL).
+
+    The same base and ``raft_index`` give the same file from any member's WAL. Times are those of the last renewal of a
+    control plane Lease, and None if there is none.
+
+    Attributes:
+        base: The location of the base.
+        point: How the value of `--at` was understood.
+        sources: The directories whose entries were applied.
+        wal_directories: The values of `--wal`; empty if the WAL came from the masters.
+        raft_index: The last Raft entry that was applied.
+        end_revision: The revision that the WAL reaches; everything after ``revision`` up to it is left out.
+        end_note: Why writes after ``end_revision`` may exist; empty if none do.
+        ends_in_live_wal: Whether the replay ended in a member's own WAL, not in an archive or a run's kept data.
+        is_confirmed: Whether a real etcd has replayed the same entries, with the same result.
+    """
+
+    base: str
+    base_sha256: str
+    base_revision: int
+    point: str
+    sources: tuple[str, ...]
+    wal_directories: tuple[str, ...] = ()
+    raft_index: int
+    revision: int
+    time_utc: str | None
+    end_revision: int
+    end_time_utc: str | None
+    end_note: str = ""
+    ends_in_live_wal: bool = False
+    checks: tuple[ReplayCheck, ...] = ()
+    is_confirmed: bool = False
+
+    @property
+    def options(self) -> list[str]:
+        """The command-line options that select the same point again."""
+        return ["--at", str(self.revision), *(word for path in self.wal_directories for word in ("--wal", path))]
