@@ -10,8 +10,6 @@ OrchestratorError                      1   failed, nothing changed on any host
 ├── UnprovenError                     20   applied, but the result could not be verified
 ├── UsageError                        64   invalid options or inventory, or a missing file
 └── InterruptedRunError    129, 130, 143   a signal interrupted the command
-
-A run is one execution of a plan, such as a restore. Each command that starts or resumes the run is an attempt.
 """
 
 from __future__ import annotations
@@ -89,8 +87,7 @@ class OrchestratorError(Exception):
 
     Attributes:
         message: What failed, where and why. If no command can fix the problem, the message also says what to do.
-        next_step: The command to suggest, if any.
-        details: The path of a file on the laptop (the operator's machine) with more information, or an empty string.
+        details: The path of a file on the laptop with more information, or an empty string.
         down: For each host, the components that a run has stopped and not restarted. None if this is not yet known.
     """
 

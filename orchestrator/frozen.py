@@ -13,8 +13,6 @@ HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="jso
 
 
 class Frozen(BaseModel):
-    """An immutable model that rejects unknown keys."""
-
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
 

@@ -1,14 +1,6 @@
-"""The interfaces through which the engine (which executes plans) and the commands do I/O.
+"""The interfaces through which the engine and the commands do I/O.
 
 The adapters implement these interfaces for real hosts and stores. The simulator in the tests implements them too.
-
-These terms are used below:
-
-- The *laptop* is the machine on which the operator runs this program.
-- A *run* is one execution of a plan. Each command that starts or resumes the run is a new, numbered *attempt*.
-- A plan consists of *phases*, and a phase consists of named *steps* on hosts.
-- An *action* is the command with which a step changes a host. A *query* is a command that only reads.
-- A host *fences* an attempt by rejecting its actions, once a newer attempt has taken over.
 """
 
 from __future__ import annotations
@@ -84,9 +76,7 @@ class StoredSnapshot(Protocol):
     async def size_bytes(self) -> int:
         """Return the size of the file."""
 
-    def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the whole file in chunks."""
-        ...
+    def chunks(self) -> AsyncIterator[bytes]: ...
 
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata file, or empty bytes if it is missing or unreadable."""
@@ -156,7 +146,6 @@ class Connections:
     """The results of logging in to the hosts.
 
     Attributes:
-        remotes: The open connections, by host name.
         failures: The error of each host whose login failed, by host name.
     """
 
@@ -178,7 +167,6 @@ class TransferJob:
     """One file to copy to several hosts.
 
     Attributes:
-        source: The content of the file.
         sha256: The hash that every copy must have.
         attempt: The attempt on whose behalf the file is copied.
         paths: The file's path on each host: the destination on a receiver, or the existing file on a sender.
@@ -212,9 +200,7 @@ class TransferObserver(Protocol):
 class FileDistributor(Protocol):
     """A service that copies a file to several hosts. A host's failures are returned as values and never raised."""
 
-    def is_connected(self, host: str) -> bool:
-        """Return whether there is a connection to the host."""
-        ...
+    def is_connected(self, host: str) -> bool: ...
 
     async def received_bytes(self, host: str, job: TransferJob) -> int | ActionOutcome:
         """Return how many verified bytes of the file the host has.
@@ -232,8 +218,6 @@ class FileDistributor(Protocol):
 
 
 class ApiClient(Protocol):
-    """A client for the API server of a live cluster."""
-
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests in any order, and return the response to each.
 
@@ -268,8 +252,6 @@ class HostReadError(Exception):
 
 
 class WallClock(Protocol):
-    """A source of the current date and time."""
-
     def now_utc(self) -> str:
         """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""
         ...
@@ -320,7 +302,7 @@ class Reporter(Protocol):
         """Show how much of a file a host has received."""
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        """Show why the phase's barrier (the check that ends the phase) has not passed, with one reason per host."""
+        """Show why the phase's barrier has not passed, with one reason per host."""
 
     def note(self, text: str) -> None:
         """Show a message to the operator."""

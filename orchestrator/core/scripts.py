@@ -19,7 +19,7 @@ LIBRARY_DIR = "lib/"
 RELEASED_DIR = "released/"
 """The directory with one file per release. Each file lists the rendered scripts' hashes, in sha256sum's format."""
 FUNCTION_TEMPLATES = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
-"""The templates of the shell functions that start steps and lock out older invocations of this tool, in load order."""
+"""The templates of the shell functions that start steps and lock out older attempts, in load order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """The only template syntax that the scripts use. Jinja would need as long as an SSH login to compile the scripts."""
 

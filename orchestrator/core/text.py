@@ -128,7 +128,6 @@ def _escape_unprintable(character: str) -> str:
 
 
 MAX_LISTED = 10
-"""The maximum number of items that a message lists individually."""
 
 
 def truncate_list(texts: Sequence[str]) -> tuple[str, ...]:

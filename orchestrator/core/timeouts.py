@@ -1,9 +1,6 @@
 """The timeouts and polling intervals, in seconds, each with the reason for its value.
 
 A docstring that names an activity, such as "Stopping a systemd unit", describes the time limit for that activity.
-
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. An action is the
-command of one step on one host. A late master is one that a run skips for the time being.
 """
 
 from orchestrator.errors import UsageError
@@ -183,8 +180,8 @@ FLEET_JOB_S = 3600.0
 backup of 8 GiB, each at 5 MB/s."""
 
 CLEANUP_S = 10.0
-"""Cleaning up after such a job is interrupted. The job deletes its snapshot from the host, which takes a second, and
-from the machine on which this tool runs."""
+"""Cleaning up after such a job is interrupted. The job deletes its snapshot from the host, which takes a second,
+and from the laptop."""
 
 DASK_WORKER_WAIT_S = 60.0
 """How long a zone (a group of a fleet's clusters) may have no Dask worker before those clusters count as failed. A

@@ -1,7 +1,4 @@
-"""Perform the action of a plan's step: run a command on a host, push a file, run a hook or prompt the operator.
-
-A hook is a command that the operator supplies. A marker is a file in which a host records a step's start or result.
-"""
+"""Perform the action of a plan's step: run a command on a host, push a file, run a hook or prompt the operator."""
 
 from __future__ import annotations
 
@@ -20,11 +17,9 @@ from orchestrator.ports import PushSource, Remote, Reporter
 
 @dataclass(frozen=True, slots=True)
 class ActionRunner:
-    """Performs the actions of one attempt, that is, of one process that executes the plan.
+    """Performs the actions of one attempt.
 
     Attributes:
-        attempt: The name of this attempt.
-        remotes: The connections, by host name.
         open_source: Opens the file that a push step sends.
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         hooks: Runs the hooks that belong on the laptop.

@@ -1,15 +1,11 @@
 """The main loop, which executes a plan.
 
-The execution of a plan is called a run. Each process that works on the run is an attempt, so a resumed run has several.
-A plan consists of phases, and a phase consists of steps, each of which is one action on one host.
-
 An attempt first settles the hosts: it waits for the actions of older attempts and locks those attempts out. Then it
-runs each phase's steps and waits at the phase's barrier. A barrier is a probe (a read-only check) that must succeed
-before the next phase starts. The first phase claims the masters, which reserves them for this run.
+runs each phase's steps and waits at the phase's barrier.
 
 All decisions are made in `core`:
 
-- `core.runs.progress` works out what is already done from the markers, the files in which hosts record each step.
+- `core.runs.progress` works out what is already done from the markers.
 - `core.proof.judges` interprets the output of probes.
 - The plan gives the next step.
 """
@@ -68,14 +64,9 @@ class Coordinator:
     """One attempt at executing a plan.
 
     Attributes:
-        attempt: The name of this attempt.
-        remotes: The connections, by host name.
-        journal: The log of the run's events on the laptop.
-        reporter: Shows the progress to the operator.
         plan_source: The plan's JSON, exactly as the hosts store it.
         open_source: Opens the file that a push step sends.
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
-        hooks: Runs the operator's own commands.
         transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         stop: A request to start no more steps, set by a signal or a full disk.
@@ -186,7 +177,6 @@ class Coordinator:
             await self._stragglers.write_markers()
 
     async def _run_phase(self, phase: Phase) -> None:
-        """Run one phase: check its precondition if necessary, run its steps, and wait at its barrier."""
         self._raise_if_stop_requested()
         self._log("phase", phase=phase.name)
         self.reporter.phase(phase.name, phase.title, tuple(dict.fromkeys(step.host for step in phase.steps)))

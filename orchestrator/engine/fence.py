@@ -1,10 +1,9 @@
 """Keep two processes from changing the hosts of the same run.
 
-A run is the execution of a plan, and an attempt is one process that works on it. An attempt that is fenced on a host
-cannot start any more actions there.
+An attempt that is fenced on a host cannot start any more actions there.
 
 A new attempt settles each host before using it. It waits until the actions of older attempts have finished there,
-fences those attempts, and reads the host's markers (the files that record the start and result of each step).
+fences those attempts, and reads the host's markers.
 """
 
 from __future__ import annotations
@@ -28,8 +27,6 @@ class Fence:
     """The fencing state of one attempt.
 
     Attributes:
-        attempt: The name of this attempt.
-        remotes: The connections, by host name.
         records: The markers that each host had when it was settled.
     """
 
@@ -75,9 +72,7 @@ class Fence:
                 raise self.fenced_error(host.name, attempt)
 
     def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
-        """Return an error that says that a newer attempt has fenced this attempt on the host."""
         return self.locked_error(f"{host}: {fenced_message(newer_attempt)}")
 
     def locked_error(self, message: str) -> LockedError:
-        """Return a LockedError that has this message and suggests running `status`."""
         return LockedError(message, suggest_command("status", self.plan.run))

@@ -1,8 +1,7 @@
 """Run hooks on the laptop, and let the operator confirm a hook whose result is unknown.
 
-A hook is a command that the operator supplies, for example to restore persistent volumes. A hook that runs on a master
-is an ordinary step of the plan. A hook that runs on the laptop needs extra markers (files on the masters that record a
-step), so that another laptop does not run it a second time.
+A hook that runs on a master is an ordinary step of the plan. A hook that runs on the laptop needs extra markers, so
+that another laptop does not run it a second time.
 
 Every master gets a start marker before the hook starts, and an end marker with the exit status afterwards. If the start
 marker cannot be written on some master, the hook does not run, and the other masters get an end marker.
@@ -36,12 +35,9 @@ RunLocalHook = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
 
 @dataclass(frozen=True, slots=True)
 class HookRunner:
-    """Runs the hooks of one attempt, that is, of one process that executes the plan.
+    """Runs the hooks of one attempt.
 
     Attributes:
-        attempt: The name of this attempt.
-        remotes: The connections, by host name.
-        run_locally: Runs a hook's command on the laptop.
         confirmation_flags: The command-line options that the operator passed to confirm that hooks are done.
     """
 

@@ -41,7 +41,6 @@ class Observation:
     """The result of querying the hosts.
 
     Attributes:
-        facts_by_host: The facts of each host that responded.
         unreachable: The output of the failed query, for each host that did not respond.
     """
 
@@ -50,7 +49,6 @@ class Observation:
 
     @property
     def reasons(self) -> dict[str, str]:
-        """The reason why each unreachable host did not respond, by host name."""
         return {name: unreachable_reason(output) for name, output in self.unreachable.items()}
 
     @property
@@ -136,7 +134,6 @@ def raise_if_unreachable(
 
 
 def unreachable_reason(output: Output) -> str:
-    """Return a readable reason why a host did not respond."""
     return output.detail or str(output.failure)
 
 
@@ -206,8 +203,5 @@ async def read_text(remote: Remote, path: str) -> str:
 
 
 async def read_newest_attempt_name(remotes: Mapping[str, Remote], host: Host, run: str) -> str:
-    """Return the name of the newest attempt that the host has recorded for a run. Raises HostReadError.
-
-    A run is the execution of a plan, and an attempt is one process that works on it.
-    """
+    """Return the name of the newest attempt that the host has recorded for a run. Raises HostReadError."""
     return await read_text(remotes[host.name], f"{host.paths.state}/{run}/attempt")

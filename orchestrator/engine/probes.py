@@ -1,8 +1,4 @@
-"""Run probes, either once or repeatedly until they succeed.
-
-A probe checks a condition. It consists of read-only queries to hosts, and a function (the judge) that turns their
-output into a verdict.
-"""
+"""Run probes, either once or repeatedly until they succeed."""
 
 from __future__ import annotations
 
@@ -25,7 +21,6 @@ class Prober:
     """Runs the probes of a plan.
 
     Attributes:
-        remotes: The connections, by host name.
         stop: Whether the run has been asked to stop. If so, polling ends.
         prefetched: For each host, a query that was sent together with a step to save a round trip. The entry holds the
             query, its output and the time at which the output arrived. Such output is used at most once, and only while

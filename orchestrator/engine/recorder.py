@@ -1,8 +1,4 @@
-"""Record the timing of the outage, and the members' HashKVs that prove the restore, while a plan is executed.
-
-An attempt is one process that executes the plan. A late master is one that an earlier attempt skipped, and that a later
-attempt restores while the other masters already serve.
-"""
+"""Record the timing of the outage, and the members' HashKVs that prove the restore, while a plan is executed."""
 
 from __future__ import annotations
 

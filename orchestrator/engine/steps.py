@@ -1,8 +1,4 @@
-"""Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect.
-
-A step is one action of a plan on one host, and markers are the files in which the host records each step. A probe is a
-read-only check of a condition. An attempt is one process that executes the plan; a resumed run has several.
-"""
+"""Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect."""
 
 from __future__ import annotations
 
@@ -38,7 +34,7 @@ from orchestrator.engine.probes import Prober
 from orchestrator.ports import Clock
 
 MAX_HOOK_LINES = 20
-"""How many lines of output are shown when a hook (the operator's own command) fails, counted from the end."""
+"""How many lines of output are shown when a hook fails, counted from the end."""
 
 
 @dataclass(slots=True)

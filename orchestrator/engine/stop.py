@@ -29,12 +29,10 @@ class StopState:
 
     @property
     def requested(self) -> bool:
-        """Whether a signal or a disk error has requested a stop."""
         return bool(self.signal_number or self.disk_error)
 
 
 def record_signal(number: int, *, during_a_run: bool = False) -> None:
-    """Remember a signal, and whether a plan was running when it arrived."""
     global _last_signal, _during_a_run
     _last_signal, _during_a_run = number, during_a_run
 

@@ -1,7 +1,7 @@
 """Continue a restore without the masters that do not keep up with the others.
 
-Such a master is *late*: the run skips it, and stays open until `resume` has restored it. `core.plans.late` decides in
-which phases that is safe.
+The run skips such a late master, and stays open until `resume` has restored it. `core.plans.late` decides in which
+phases that is safe.
 """
 
 from __future__ import annotations
@@ -35,14 +35,12 @@ _Result = TypeVar("_Result")
 
 @dataclass(slots=True)
 class Stragglers:
-    """Tracks the late masters of one attempt, that is, of one process that executes the plan.
+    """Tracks the late masters of one attempt.
 
     The inventory's policy decides what happens to a master that falls behind. Either the master is skipped
     automatically, or the operator is told once how to continue without it.
 
     Attributes:
-        attempt: The name of this attempt.
-        remotes: The connections, by host name.
         hosts: The masters that are being skipped.
     """
 
@@ -107,7 +105,6 @@ class Stragglers:
             watch.cancel()
 
     def _allows_skipping(self, phase: Phase) -> bool:
-        """Return whether the plan allows late masters in this phase."""
         return phase.by_quorum and may_continue_with(self.plan, self.plan.masters)
 
     @property

@@ -56,11 +56,10 @@ class WaitingHost:
 
 @dataclass(slots=True)
 class TransferManager:
-    """All transfers of one attempt, that is, of one process that executes a plan: one for each distinct file.
+    """All transfers of one attempt: one for each distinct file.
 
     Attributes:
         relay: The order of the masters, and the links that can be used between them.
-        distributor: Runs the chains on the hosts.
         attempt: The attempt's id, which hosts use to lock out older attempts. Retrying a transfer does not change it.
         note: Reports a problem to the operator.
     """
@@ -95,7 +94,6 @@ class TransferManager:
         return await transfer.copy_to(host, push.path, lambda done_bytes: progress(done_bytes, source.size_bytes))
 
     async def close(self) -> None:
-        """Cancel all transfers."""
         for transfer in self._transfers.values():
             await transfer.close()
 
@@ -106,7 +104,6 @@ class Transfer:
 
     Attributes:
         relay: The order of the masters, and the links that can be used between them.
-        distributor: Runs the chains on the hosts.
         job: The file's source, its sha256, and its path on each host.
         note: Reports a problem to the operator.
         waiting: The hosts that are waiting for a chain, by name.
@@ -247,7 +244,6 @@ class ChainRun:
     """One running chain. It implements ``ports.TransferObserver`` to receive the chain's progress.
 
     Attributes:
-        transfer: The transfer to which the chain belongs.
         waiting: The chain's receivers, by host name.
     """
 
@@ -260,7 +256,6 @@ class ChainRun:
     _finished_at_s: dict[str, float] = field(default_factory=dict)
 
     def on_progress(self, host: str, done_bytes: int) -> None:
-        """Record and report how many bytes a host has received."""
         if done_bytes > self._received_bytes.get(host, -1):
             self._received_bytes[host], self._last_progress_s = done_bytes, asyncio.get_running_loop().time()
         self.waiting[host].progress(done_bytes)
@@ -273,7 +268,6 @@ class ChainRun:
             self.waiting[host].outcome.set_result(outcome)
 
     def on_link_failed(self, sender: str, receiver: str, reason: str) -> None:
-        """Exclude the failed link from future chains."""
         self.transfer.disable_link(sender, receiver, reason)
 
     async def run(self) -> None:

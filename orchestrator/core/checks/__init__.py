@@ -1,8 +1,6 @@
 """Preflight checks, which compare the inventory, the hosts' facts and the snapshot before anything changes.
 
-A host's facts are what read-only queries have observed on that host. Each check yields findings. A finding is a note, a
-warning or a blocker, and a blocker prevents a plan from being made. If a blocker has ``can_override``, the operator can
-turn it into a warning with `--override NAME`.
+If a blocker has ``can_override``, the operator can turn it into a warning with `--override NAME`.
 """
 
 from __future__ import annotations
@@ -85,14 +83,12 @@ def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
 
 
 def blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Return the findings that block a restore."""
     return tuple(finding for finding in findings if finding.severity is Severity.BLOCK)
 
 
 def _check_each_host(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> Iterator[Finding]:
-    """Run the checks that concern a single host."""
     for host in inventory.masters:
         if facts := facts_by_host.get(host.name):
             yield from facts.faults

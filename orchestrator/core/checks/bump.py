@@ -4,8 +4,7 @@ Without a bump, the restored cluster reuses revisions that its clients have alre
 notice the outage then keeps deleted objects and misses new ones. Sources: etcd documentation, "Disaster recovery",
 "Restoring with revision bump"; kubernetes/kubernetes issue 107457.
 
-Only the manual strategy, which restores with etcd's own tool, can bump. In the aided strategy, the distribution's agent
-restores the data, and that agent cannot bump.
+Only the manual strategy, which restores with etcd's own tool, can bump. The distribution's agent cannot.
 """
 
 from __future__ import annotations

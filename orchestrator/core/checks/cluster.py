@@ -1,7 +1,4 @@
-"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses.
-
-A master is "left out" if the operator has declared it lost with `--without`. The restore then runs without it.
-"""
+"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses."""
 
 from __future__ import annotations
 
@@ -28,8 +25,7 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
 def missing_hook_finding(host: str, program: str) -> Finding:
     """Return the blocker for a volumes hook that cannot be executed.
 
-    The hook is the operator's program that restores the persistent volumes. ``host`` is empty if the hook runs on the
-    operator's laptop.
+    ``host`` is empty if the hook runs on the operator's laptop.
     """
     where = "on this host" if host else "on this laptop"
     return block(

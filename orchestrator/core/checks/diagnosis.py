@@ -113,7 +113,6 @@ def _diagnose_with_quorum(
 
 
 def _suggest_ssh(inventory: Inventory, host: Host, script: str) -> NextStep:
-    """Return the command that runs a script as root on a host."""
     ssh_options = ["-t", *(("-F", host.config) if host.config else ()), *(("-i", host.key) if host.key else ())]
     ssh_options += ["-p", str(host.port)] if host.port else []
     ssh_options += ["-o", f"UserKnownHostsFile={host.known_hosts[0]}"] if host.known_hosts else []

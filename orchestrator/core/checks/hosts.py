@@ -29,7 +29,6 @@ NEEDED_TOOLS = frozenset(
         "sha256sum",
     )
 ) | frozenset(("sleep", "stat", "sync", "systemctl", "tail", "timeout", "touch", "truncate"))
-"""The commands that must be on every host's PATH."""
 OLDEST_SUPPORTED_VERSIONS = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
 """The oldest supported versions of the system tools, which are those in Red Hat 7 and Amazon Linux 2.
 
@@ -166,6 +165,5 @@ def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def check_required_tools(host: Host, facts: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
-    """Block if a required tool is missing from the host's PATH."""
     if missing := sorted(needed & facts.machine.missing_tools):
         yield block("tools", host.name, f"missing programs: {', '.join(missing)}", "install them")

@@ -112,7 +112,6 @@ def _member_identifiers(facts: HostFacts) -> set[str]:
 
 
 def _check_admission(host: str, facts: HostFacts, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
-    """Block if the cluster would reject the new member."""
     if other.requires_user and not aided:
         what = "etcd's authentication is enabled: only its user root may remove and add members"
         yield block(

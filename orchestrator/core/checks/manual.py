@@ -1,7 +1,4 @@
-"""The choice of a strategy, and the checks for `manual`, in which this program restores the data with etcd's own tool.
-
-In the other strategy, `aided`, the distribution's agent restores the data.
-"""
+"""The choice of a strategy, and the checks for `manual`, which restores with etcd's own tool."""
 
 from __future__ import annotations
 
@@ -27,8 +24,7 @@ class RestoreMethod:
             it with etcd's own tool.
         brings_tool: Whether the checks ignore the restore tools on the masters, either because the operator supplies
             ``tool`` or because nothing is restored.
-        tool: The restore tool that the operator supplies, if any.
-        takes_over: The id of the unfinished run (a restore or a similar operation) that this restore replaces, if any.
+        takes_over: The id of the unfinished run that this restore replaces, if any.
     """
 
     strategy: StrategyName = "aided"

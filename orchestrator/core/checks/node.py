@@ -18,8 +18,7 @@ _UNAVAILABLE_STATES = ("", "not-found", "masked")
 def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report a kubelet or container runtime that is down or hung.
 
-    A run (a restore or a similar operation) "holds" a host by keeping its services stopped until the run is resumed or
-    undone. On such a host, a stopped kubelet is expected and causes only a warning.
+    On a host that a run holds, a stopped kubelet is expected and causes only a warning.
     """
     kubelet = f"{host.units.kubelet}.service"
     state = facts.machine.units.get(kubelet, "")

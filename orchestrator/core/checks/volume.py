@@ -1,7 +1,6 @@
 """Checks of a master's disks: whether the location of etcd's data is certain, and whether there is enough space.
 
-The data volume is the directory on the host that contains etcd's data. Two restore strategies exist: in `aided`, the
-distribution's agent restores the data, and in `manual`, this program does so with etcd's own tool.
+The data volume is the directory on the host that contains etcd's data.
 """
 
 from __future__ import annotations
@@ -121,7 +120,6 @@ def sum_by_filesystem(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator
 
 
 def add_margin(size_bytes: int) -> int:
-    """Return the size plus a safety margin of 10 %."""
     return size_bytes * 11 // 10
 
 

@@ -1,7 +1,5 @@
 """Convert an Ansible inventory, such as kubespray's, into a draft inventory with each host's role and SSH settings.
 
-A draft is the content of an orchestrator inventory that has not been written to a file yet.
-
 Sources: the options of ansible-core's `ssh` connection plugin; the sample inventories of kubespray and kubeasz.
 """
 

@@ -38,7 +38,6 @@ class AnsibleGroup:
 
     Attributes:
         hosts: The hosts that the group lists directly. The dictionary serves as an ordered set.
-        children: The names of its child groups.
         variables: Its variables from the inventory file.
         file_variables: Its variables from the files in `group_vars`.
     """
@@ -54,7 +53,6 @@ class AnsibleInventory:
     """A parsed Ansible inventory.
 
     Attributes:
-        groups: The groups, by name.
         hosts: Each host's own variables, by host name.
         defaults: The variables that come from ansible.cfg.
         entry_count: How many times any host has been added to any group. It must not exceed ``MAX_ENTRIES``.
@@ -167,7 +165,6 @@ def read_groups(text: str, data: object) -> AnsibleInventory:
 
 
 def as_variables(value: object) -> Variables:
-    """Convert a YAML or JSON mapping to variables."""
     return {str(name): _as_text(item) for name, item in as_mapping(value).items()}
 
 

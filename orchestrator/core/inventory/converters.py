@@ -1,7 +1,7 @@
 """Build a draft inventory from a list of Kubernetes Nodes or from the JSON of `terraform output`.
 
-A draft is the content of an inventory that has not been written to a file yet. In each function, ``name`` is the
-cluster's name; if it is empty, the name is taken from the input or derived from the masters' names.
+In each function, ``name`` is the cluster's name; if it is empty, the name is taken from the input or derived from the
+masters' names.
 
 Sources: Kubernetes' Node API; kubeone's page "Terraform Integration".
 """

@@ -1,10 +1,6 @@
 """The pydantic models of the inventory file as the operator writes it, one for each kind of mapping.
 
 The class docstrings and field descriptions are published in the JSON Schema and in the reference.
-
-These texts use the following terms. The laptop is the machine on which the operator runs this program. A run is one
-execution of a plan, such as a restore, and each invocation that starts or resumes a run is an attempt. A manual restore
-uses etcd's own tool instead of the distribution's agent. A hook is a program that the operator supplies.
 """
 
 from __future__ import annotations

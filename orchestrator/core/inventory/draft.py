@@ -73,7 +73,6 @@ class BastionCollector:
 
     @property
     def hosts(self) -> tuple[DraftHost, ...]:
-        """The bastions, with their assigned names."""
         return tuple(replace(bastion, name=name) for bastion, name in self._names.items())
 
 
@@ -82,7 +81,6 @@ class Draft:
     """The contents of an inventory that has not been written yet.
 
     Attributes:
-        cluster: The cluster's name.
         login: The default SSH user and port. They come from the operator's login to the first master, or from the
             settings that all hosts of an imported file share.
         key: The default private key file.
@@ -116,11 +114,9 @@ class Draft:
         return (*self.masters, *self.api_servers, *self.workers, *self.bastions)
 
     def with_host_keys(self, keys: Mapping[str, str]) -> Draft:
-        """Return a copy with these host key fingerprints, which are keyed by host name."""
         return self.map_hosts(lambda host: replace(host, host_key=keys.get(to_valid_name(host.name), host.host_key)))
 
     def map_hosts(self, change: Callable[[DraftHost], DraftHost]) -> Draft:
-        """Return a copy in which ``change`` has been applied to every host."""
         return replace(
             self,
             masters=tuple(map(change, self.masters)),
@@ -167,7 +163,6 @@ def distinctive_name(draft: Draft, file_stem: str) -> str:
 
 
 TEMPLATE = "inventory.yml"
-"""The name of the Jinja template that renders a draft."""
 _PLAIN_SCALAR = re.compile(r"[A-Za-z/][A-Za-z0-9._/-]*|[0-9]+(\.[0-9]+){3}")
 _YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
 """Words that YAML 1.1 reads as a boolean or as null."""

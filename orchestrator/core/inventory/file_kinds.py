@@ -81,5 +81,4 @@ def _is_native_group(group: object) -> bool:
 
 
 def as_mapping(value: object) -> Mapping[str, object]:
-    """Return the value if it is a mapping, or else an empty mapping."""
     return value if isinstance(value, Mapping) else {}

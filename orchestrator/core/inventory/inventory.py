@@ -70,7 +70,6 @@ class Inventory(_Model):
     gone: tuple[str, ...] = ()
 
     def hosts_with_role(self, role: Role) -> tuple[Host, ...]:
-        """Return all hosts of one role."""
         return tuple(host for host in self.hosts if host.role is role)
 
     @property
@@ -134,7 +133,6 @@ class Inventory(_Model):
 
     @property
     def bastions(self) -> tuple[Host, ...]:
-        """The SSH jump hosts."""
         return self.hosts_with_role(Role.BASTION)
 
     def host(self, name: str) -> Host:

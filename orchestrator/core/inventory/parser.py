@@ -1,4 +1,4 @@
-"""Parse the operator's document into a resolved `Inventory`, or report all of its faults (mistakes) at once.
+"""Parse the operator's document into a resolved `Inventory`, or report all of its faults at once.
 
 Some rules involve several keys: names and addresses must be unique, and each `jump` must name a bastion. These rules
 work on the unvalidated document, so they report their faults even if some other value is invalid. They skip values of
@@ -150,7 +150,6 @@ def _mapping_at(data: object, key: str) -> Mapping[str, object]:
 
 
 def _deep_merge(base: Mapping[str, object], overrides: Mapping[str, object]) -> dict[str, object]:
-    """Merge two mappings recursively. Values in ``overrides`` win."""
     merged = dict(base)
     for key, value in overrides.items():
         base_value = merged.get(key)

@@ -13,7 +13,6 @@ from orchestrator.core.inventory.shorthand import LIST_SETTINGS, OPTIONAL_GROUPS
 from orchestrator.core.inventory.values import FALSE_WORDS
 
 DIALECT = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
-"""The entry that declares which version of JSON Schema a schema uses."""
 
 
 def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:

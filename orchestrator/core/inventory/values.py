@@ -70,17 +70,14 @@ def _validate_distribution(value: object, info: ValidationInfo) -> object:
 
 
 def is_host_path(text: str) -> bool:
-    """Return whether an inventory accepts this text, unchanged, as a path on a host."""
     return re.fullmatch(_PATH_PATTERN, text) is not None
 
 
 def is_user_name(text: str) -> bool:
-    """Return whether an inventory accepts this text as a login name."""
     return re.fullmatch(_USER_PATTERN, text) is not None
 
 
 def is_host_key(text: str) -> bool:
-    """Return whether an inventory accepts this text as a host key."""
     return re.fullmatch(_KEY_PATTERN, text) is not None
 
 
@@ -124,9 +121,7 @@ MAX_REVISION_BUMP = 10**15
 
 
 FALSE_WORDS = ("false", "False", "FALSE")
-"""The accepted spellings of false."""
 TRUE_WORDS = ("true", "True", "TRUE")
-"""The accepted spellings of true."""
 
 
 def _intended_bump(value: object) -> str:
@@ -197,7 +192,7 @@ UnitName = Annotated[str, _TEXT, _pattern_validator(_UNIT_PATTERN, "systemd unit
 HostPath = Annotated[str, _TEXT, AfterValidator(validate_host_path), _pattern_schema(_PATH_PATTERN)]
 """An absolute, normalised path on a host."""
 LaptopPath = Annotated[str, _TEXT, _pattern_validator(r"[^\x00-\x1f]+", "file name"), _pattern_schema(r"[^\x00-\x1f]+")]
-"""A path on the operator's machine."""
+"""A path on the laptop."""
 Address = Annotated[str, _TEXT, AfterValidator(_validate_address), _pattern_schema(f"{_IP_PATTERN}|{_DNS_PATTERN}")]
 HostKey = Annotated[
     str,
@@ -235,12 +230,11 @@ Boolean = Annotated[bool, BeforeValidator(_validate_boolean), WithJsonSchema({"t
 SingleLine = Annotated[
     str, _TEXT, _pattern_validator(_ARGUMENT_PATTERN, "single-line argument"), _pattern_schema(_ARGUMENT_PATTERN)
 ]
-"""Text without line breaks or other control characters."""
 _ONE_OR_MANY = WithJsonSchema({"anyOf": [{"type": "array", "items": {"type": "string"}}, {"type": "string"}]})
 SingleLines = Annotated[tuple[SingleLine, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
 """A list of single-line texts. One text may be written without the list."""
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
-"""One or more paths on the operator's machine. One path may be written without the list."""
+"""One or more paths on the laptop. One path may be written without the list."""
 Period = Annotated[
     int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})
 ]
@@ -250,7 +244,6 @@ Argv = Annotated[
     Field(min_length=1),
     AfterValidator(_validate_executable),
 ]
-"""A program with its arguments."""
 
 DistributionName = Annotated[str, BeforeValidator(_validate_distribution)]
 

@@ -19,8 +19,6 @@ MAX_EXTERNAL_NAMES = 20
 
 
 class ChangeKind(StrEnum):
-    """The way in which an object has changed since the snapshot."""
-
     CREATED = "created"  # the restore deletes the object
     CHANGED = "changed"  # the restore reverts the object to its old content
     DELETED = "deleted"  # the restore brings the object back
@@ -46,7 +44,6 @@ class ResourceCost(Frozen):
     deleted: Changes = Changes()
 
     def changes(self, change: ChangeKind) -> Changes:
-        """Return the objects with this kind of change."""
         return {ChangeKind.CREATED: self.created, ChangeKind.CHANGED: self.changed, ChangeKind.DELETED: self.deleted}[
             change
         ]
@@ -92,9 +89,7 @@ class Cost(Frozen):
     lost_s: int | None = None
 
     def total(self, change: ChangeKind) -> int:
-        """Return the number of objects with this kind of change, over all resources."""
         return sum(resource.changes(change).total for resource in self.resources)
 
     def changes(self, resource: str, change: ChangeKind) -> Changes:
-        """Return the count and the first names of the resource's objects with this kind of change."""
         return next((row.changes(change) for row in self.resources if row.resource == resource), Changes())

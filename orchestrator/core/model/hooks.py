@@ -30,7 +30,6 @@ class Hook(Frozen):
 
     @property
     def command_line(self) -> tuple[str, ...]:
-        """The hook's command line, with its environment set through `env`."""
         return command_line(self.argv, self.env)
 
 
@@ -48,7 +47,6 @@ class LocalHook(Frozen):
 
     @property
     def command_line(self) -> tuple[str, ...]:
-        """The hook's command line, with its environment set through `env`."""
         return command_line(self.argv, self.env)
 
 

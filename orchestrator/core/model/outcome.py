@@ -1,9 +1,4 @@
-"""Commands for hosts, the hosts' responses, and the outcomes of actions and probes.
-
-An action is the command of a step, and changes something on a host. A query only reads, and a probe is a set of queries
-that check a condition. A run is one execution of a plan, and an attempt is one invocation of this tool that works on
-the run. Markers are the files in which a host records the start and the result of each step.
-"""
+"""Commands for hosts, the hosts' responses, and the outcomes of actions and probes."""
 
 from __future__ import annotations
 
@@ -51,8 +46,6 @@ class Command:
 
 
 class Failure(StrEnum):
-    """The reason why a command has no usable response from its host."""
-
     UNREACHABLE = "unreachable"
     HOST_KEY = "host-key"  # the host's SSH key was not accepted
     LOGIN = "login"  # the SSH login failed
@@ -68,7 +61,6 @@ class Output:
     Attributes:
         exit_code: The exit status. It is None exactly when ``failure`` is set.
         failure: Why the host gave no usable response, if it gave none.
-        detail: A description of that failure, for messages.
         limit_s: After a timeout, the limit that was exceeded.
     """
 
@@ -86,7 +78,7 @@ class Output:
 
 
 class ActionResult(StrEnum):
-    """How an action ended, as far as this tool can tell from the operator's machine."""
+    """How an action ended, as far as this tool can tell from the laptop."""
 
     DONE = "done"
     FAILED = "failed"
@@ -146,11 +138,9 @@ class SettleResult:
     """The result of settling a host: waiting until the actions of older attempts end, and locking those attempts out.
 
     Attributes:
-        records: The steps of this run that the host has recorded.
         fenced_by: The id of a newer attempt that has locked this attempt out, if any.
         busy_with: The step whose action still holds the host's lock, if any.
         failure: Why the host gave no usable response, if it gave none.
-        detail: A description of that failure, for messages.
     """
 
     records: tuple[ActionRecord, ...] = ()
@@ -194,5 +184,4 @@ class ProbeVerdict:
 
     @property
     def unreachable(self) -> tuple[str, ...]:
-        """The hosts that did not respond."""
         return tuple(self.reasons) if self.answer is ProbeAnswer.UNKNOWN else ()

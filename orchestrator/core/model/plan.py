@@ -1,9 +1,5 @@
 """The plan and its parts: phases, steps, actions and probes.
 
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
-machine on which this tool runs. A plan is a sequence of phases, a phase has steps, and a step is one action on one
-host. A probe is a read-only check, and a barrier is the probe that ends a phase.
-
 Values that are stored in files are frozen pydantic models. Values that exist only in memory are frozen dataclasses.
 """
 
@@ -139,7 +135,6 @@ class Reboot(Frozen):
 
 
 Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
-"""Anything that a step can do."""
 
 
 class Judge(StrEnum):
@@ -369,7 +364,6 @@ class Plan(Frozen):
 
     @property
     def made_by(self) -> str:
-        """The release that made the plan."""
         return f"orchestrator {self.tool_version}{f' (build {self.tool_build})' if self.tool_build else ''}"
 
     @property
@@ -431,7 +425,6 @@ class Plan(Frozen):
         return restored_state(self.snapshot, self.bump)
 
     def phase(self, name: PhaseName) -> Phase | None:
-        """Return the phase with this name, or None if the plan has none."""
         return next((phase for phase in self.phases if phase.name is name), None)
 
     def command(self, call: Exec | Script | Hook) -> Command:

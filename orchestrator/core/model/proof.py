@@ -34,7 +34,6 @@ class RestoredState:
 
     @classmethod
     def from_texts(cls, texts: Mapping[str, str]) -> RestoredState:
-        """Create the state from the result of ``as_texts``."""
         revision, compacted, hash_kv = (int(texts[name]) for name in ("revision", "compacted_revision", "hash_kv"))
         return cls(revision, compacted, hash_kv, texts.get("cluster_id", ""))
 

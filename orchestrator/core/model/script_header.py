@@ -28,7 +28,6 @@ class ScriptHeader:
 
     @property
     def names(self) -> frozenset[str]:
-        """All declared names."""
         return self.required | self.optional | ({self.list_name} if self.list_name else frozenset())
 
 

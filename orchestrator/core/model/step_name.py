@@ -1,13 +1,10 @@
 """The names of phases and steps.
 
-A step is one action on one host. Its name is `phase.verb`, or `phase.verb.part` if a host has several steps of that
-kind. Its id is the name and the host, for example `stop.hold/master-2`, `stop.unit.docker/master-2` or
-`release.remove.3/master-2`. A host records each step in a marker, a directory with the step's name, so the markers show
-which steps have started there.
+A step's name is `phase.verb`, or `phase.verb.part` if a host has several steps of that kind. Its id is the name and the
+host, for example `stop.hold/master-2`, `stop.unit.docker/master-2` or `release.remove.3/master-2`. A host records each
+step in a marker, a directory with the step's name, so the markers show which steps have started there.
 
-A run is one execution of a plan. A claim is the file that reserves a master for one run. A hold (systemd drop-ins and a
-file) keeps stopped services from starting, even after a reboot. On a distribution with an agent, a file named
-restore.db schedules a restore for the next start of etcd's pod.
+On a distribution with an agent, a file named restore.db schedules a restore for the next start of etcd's pod.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The aided strategy, in which this tool schedules a restore and an agent performs it when etcd's pod starts.
 
 The agent is the distribution's service that manages each node, and "the vendor" is its maker (see ``distros``). A
-restore is scheduled by leaving the snapshot as `restore.db` in etcd's data directory. A run is one execution of a plan.
-While the run works on the data, a hold (systemd drop-ins and a file) keeps the stopped services from starting.
+restore is scheduled by leaving the snapshot as `restore.db` in etcd's data directory. While the run works on the data,
+a hold keeps the stopped services from starting.
 
 Source: the vendor's page "Aided restoration of a snapshot".
 """
@@ -31,9 +31,7 @@ class AidedStrategy:
     """The ``Strategy`` that leaves the restore itself to the vendor's agent.
 
     Attributes:
-        origin: The location of the snapshot, if it is already on a master.
         needs_peer_names: Whether the peers' names must resolve before the snapshot is copied to the masters.
-        titles: The phase titles that differ from the defaults.
     """
 
     snapshot: SnapshotFacts
@@ -49,7 +47,6 @@ class AidedStrategy:
         return restored_state(self.snapshot)
 
     def stage_steps(self, master: Master) -> Iterable[Step]:
-        """Yield the step that copies the snapshot to the master."""
         yield push_step(StepName.STAGE_PUSH, master, self.snapshot, "copy the snapshot", self.origin)
 
     def staged_query(self, master: Master) -> Script:

@@ -1,7 +1,7 @@
 """The api phase, in which each host starts its API server and then its controllers.
 
-The phase ends with a barrier: a read-only check (a probe) that every host must pass. A host's steps are sent in one SSH
-call and run detached, so the controllers start even if the operator's laptop disconnects.
+A host's steps are sent in one SSH call and run detached, so the controllers start even if the operator's laptop
+disconnects.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ class ApiStartPlanner:
     """The planner for starting API servers and controllers.
 
     Attributes:
-        run: The id of the run (one execution of a plan) that starts them.
         stopped_by: The id of the run that stopped them, or empty if ``run`` stopped them itself.
     """
 

@@ -27,8 +27,6 @@ class JoinPlanner:
     """The planner for joining one member to the cluster.
 
     Attributes:
-        run: The id of the run, which is one execution of the plan.
-        laptop: The name of the operator's machine, which is recorded on each master that the run reserves.
         host: The name of the master whose member joins.
         etcd_binary: The etcd binary that the operator supplies, if any.
     """
@@ -42,7 +40,6 @@ class JoinPlanner:
     etcd_binary: ToolFile | None = None
 
     def phases(self) -> tuple[Phase, ...]:
-        """Return the phases of the join."""
         before = (
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),

@@ -1,6 +1,5 @@
 """Selection of the restore phases in which a quorum may continue without a late master.
 
-A master is late if it is unreachable, fails or is too slow. The restore then continues on the other masters, and
 `resume` restores the late master afterwards. `core.runs.late` applies this selection while a plan is executed.
 
 Only the manual strategy, which restores with etcd's own tool, allows late masters. It gives the restored cluster a new

@@ -1,4 +1,4 @@
-"""Removal of lost masters from a plan, so that the plan's execution (its run) can continue without them.
+"""Removal of lost masters from a plan, so that its run can continue without them.
 
 The run keeps its id. Finished steps stay finished, and the remaining steps run only on the remaining masters. This is
 safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk. Until

@@ -1,12 +1,12 @@
 """The manual strategy: etcdutl restores into a directory beside the live data, and two renames swap it in.
 
 The strategy is fully automatic; its name comes from the documentation of the vendor whose agent `aided.py` uses. The
-restored data is called "staged" until it is renamed into place. While the data is swapped, a hold (systemd drop-ins and
-a file) keeps the stopped services from starting.
+restored data is called "staged" until it is renamed into place. While the data is swapped, a hold keeps the stopped
+services from starting.
 
-The restore itself is the slow part, and happens while the old etcd still serves. Every run (one execution of a plan)
-has its own cluster token. If an old member starts again, it therefore has a different cluster id, and the restored
-members reject it (etcd 3.5, server/etcdserver/api/rafthttp/http.go).
+The restore itself is the slow part, and happens while the old etcd still serves. Every run has its own cluster token.
+If an old member starts again, it therefore has a different cluster id, and the restored members reject it (etcd 3.5,
+server/etcdserver/api/rafthttp/http.go).
 
 Sources: that vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
@@ -39,12 +39,8 @@ class ManualStrategy:
     """The ``Strategy`` that restores the snapshot with etcd's own restore tool.
 
     Attributes:
-        run: The id of the run.
         tool: The etcdutl binary that the operator supplies, if any.
-        origin: The location of the snapshot, if it is already on a master.
         bump: The amount by which the restore increases etcd's revision, or None for no increase.
-        titles: The phase titles that differ from the defaults.
-        needs_peer_names: Whether the peers' names must resolve before the data is staged.
     """
 
     snapshot: SnapshotFacts
@@ -64,7 +60,6 @@ class ManualStrategy:
 
     @property
     def token(self) -> str:
-        """The cluster token of this run."""
         return cluster_token(self.run)
 
     @property
@@ -164,7 +159,6 @@ class ManualStrategy:
         return query_script("stage/is_staged.sh", values, question, timeouts.HASH_S)
 
     def keep_old_data_step(self, master: Master) -> Step:
-        """Return the step that moves the old data aside."""
         return script_step(
             StepName.KEEP_ASIDE,
             master,

@@ -1,7 +1,7 @@
 """Hosts as the planners see them, with the paths that a run uses on each host.
 
-A run is one execution of a plan. What a run creates or sets aside near etcd's data has `kr-RUN` in its name: `kr` marks
-the file as this tool's, and RUN is the run's id.
+What a run creates or sets aside near etcd's data has `kr-RUN` in its name: `kr` marks the file as this tool's, and RUN
+is the run's id.
 """
 
 from __future__ import annotations
@@ -58,7 +58,6 @@ class Master(Machine):
 
     @property
     def snapshot_path(self) -> str:
-        """The path of the run's copy of the snapshot."""
         return f"{self.run_dir}/snapshot.db"
 
     @property
@@ -102,7 +101,6 @@ class Master(Machine):
 
     @property
     def tool_path(self) -> str:
-        """The path of the run's copy of etcd's restore tool."""
         return f"{self.run_dir}/etcdutl"
 
     @property

@@ -1,8 +1,7 @@
 """The plans of `put-back`, which writes the masters' files from a backup archive, and of its undo and cleanup.
 
-A run is one execution of a plan. It first claims the masters, which locks out other runs. These plans start and stop no
-service. The files are first staged: no file is installed until every master has its files in the run's directory. Files
-that are replaced are set aside under another name, until `finish` deletes them.
+These plans start and stop no service. The files are first staged: no file is installed until every master has its files
+in the run's directory. Files that are replaced are set aside under another name, until `finish` deletes them.
 """
 
 from __future__ import annotations
@@ -27,8 +26,6 @@ class HostFileSet:
     """The files that one host receives.
 
     Attributes:
-        archive: The archive that contains the files.
-        paths: The paths to write.
         units: The systemd units that would start the control plane from these files.
         has_labels: Whether the archive has SELinux labels. If not, the files are labelled by the host's policy.
     """
@@ -45,8 +42,6 @@ class PutBackPlanner:
 
     Attributes:
         changes: The files to write, by host name. A host that receives no files is not listed.
-        run: The id of the run.
-        laptop: The name of the operator's machine, which is recorded in the claims.
     """
 
     inventory: Inventory
@@ -55,7 +50,6 @@ class PutBackPlanner:
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
-        """Return the phases that claim the masters, stage and install the files, and release the masters."""
         hosts = build_bare_hosts(self.inventory, self.run)
         changing = tuple(host for host in hosts if host.name in self.changes)
         return (
@@ -122,7 +116,6 @@ class PutBackUndoPlanner:
         units: The systemd units that would start the control plane, by host.
         undone: The id of the `put-back` run.
         run: The id of the new run, which undoes or finishes the `put-back` run.
-        laptop: The name of the operator's machine, which is recorded in the claims.
     """
 
     inventory: Inventory

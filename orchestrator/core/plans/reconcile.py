@@ -1,7 +1,6 @@
 """Reconciliation of what the hosts report about runs: which run is still open, and which plan it executes.
 
-A run is one execution of a plan. It claims each master with a file that locks out other runs, and it is open until it
-has released those claims. The laptop is the machine on which this tool runs.
+A run is open until it has released its claims.
 
 What a host reports is untrusted. No single host decides what is executed on another host or on the laptop:
 
@@ -9,9 +8,9 @@ What a host reports is untrusted. No single host decides what is executed on ano
   unknown to most masters never started.
 - All masters must report the same plan. If a laptop died while it was removing a lost master from the plan, only some
   masters have the reduced plan. So the operator's `--without` option is applied to every copy before the comparison.
-- A plan that this laptop does not know needs the operator's confirmation. It may contain only scripts from a release
-  of this tool, and hooks (custom commands) from the operator's inventory. An abort or a rollback takes only the hook
-  for persistent volumes from such a plan, and uses the scripts of this release.
+- A plan that this laptop does not know needs the operator's confirmation. It may contain only scripts from a release of
+  this tool, and hooks from the operator's inventory. An abort or a rollback takes only the hook for persistent volumes
+  from such a plan, and uses the scripts of this release.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The phases that rejoin a failed etcd member on distributions that have no agent to do so.
 
 The phases remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
-Meanwhile a hold (systemd drop-ins and a file) keeps the master's services from starting. Most phases end with a
-barrier: a read-only check (a probe) that must pass before the next phase starts.
+Meanwhile a hold keeps the master's services from starting.
 
 Most configurations say `--initial-cluster-state=new`, or list only the members that existed when the member first
 joined. With an empty data directory, such a member would create a cluster of its own, and its API server would serve
@@ -44,7 +43,6 @@ class RejoinPlanner:
     """The planner for rejoining one failed member.
 
     Attributes:
-        failed: The master whose member rejoins.
         others: The healthy masters. The first of them makes the membership changes.
         stop_timeout_s: How long a process gets to exit before it is signalled again.
         etcd_binary: The etcd binary that the operator supplies, if any.
@@ -58,7 +56,6 @@ class RejoinPlanner:
 
     @property
     def services(self) -> ServicePlanner:
-        """The planner for stopping and holding the failed master's services."""
         return ServicePlanner(self.distro, self.failed.run, self.stop_timeout_s)
 
     def phases_before_start(self) -> tuple[Phase, ...]:
@@ -111,7 +108,6 @@ class RejoinPlanner:
         return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
 
     def unhold_steps(self) -> Iterable[Step]:
-        """Yield the step that removes the hold's systemd drop-ins."""
         yield from self.services.unhold_steps(self.failed)
 
     # --- the phases before the start --------------------------------------------------------------------

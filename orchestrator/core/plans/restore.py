@@ -1,11 +1,6 @@
 """The plan of a restore, built from the inventory and the facts gathered from the hosts.
 
-`core.runs.phases` lists the phases. These terms are used here:
-
-- A run is one execution of a plan. It claims each master with a file that locks out other runs.
-- A probe is a read-only check on hosts. A barrier is the probe that must pass before the next phase starts.
-- The hold (systemd drop-ins and a file) keeps a host's stopped services from starting, even after a reboot.
-- The proof verifies, by etcd's hash of all keys, that every member has the snapshot's data.
+`core.runs.phases` lists the phases.
 """
 
 from __future__ import annotations
@@ -94,9 +89,6 @@ class RestorePlanner:
     """The planner for a restore.
 
     Attributes:
-        strategy: The way in which the snapshot's data gets into each master's etcd.
-        run: The id of the run.
-        laptop: The name of the operator's machine, which is recorded in the claims.
         relay: How the masters can forward the snapshot to each other, or None if that was not examined.
     """
 
@@ -146,12 +138,10 @@ class RestorePlanner:
 
     @property
     def masters(self) -> tuple[Master, ...]:
-        """The masters that this plan restores."""
         return build_masters(self.inventory, self.facts_by_host, self.run)
 
     @property
     def api_hosts(self) -> tuple[Machine, ...]:
-        """The hosts that run an API server but no etcd member."""
         return build_api_hosts(self.inventory, self.facts_by_host, self.run)
 
     @property
@@ -161,7 +151,6 @@ class RestorePlanner:
 
     @property
     def services(self) -> ServicePlanner:
-        """The planner for stopping and holding the hosts' services."""
         is_lost = quorum_is_lost(self.inventory, self.facts_by_host)
         return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
@@ -176,7 +165,6 @@ class RestorePlanner:
         )
 
     def _transfer_note(self) -> str:
-        """Describe how the snapshot is transferred to the masters."""
         origin = self.strategy.origin
         notes = [origin_note(origin)] if origin else []
         if self.relay:

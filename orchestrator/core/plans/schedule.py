@@ -23,8 +23,6 @@ class SchedulePlanner:
     Attributes:
         files_by_host: For each host that must change, the content of its units and scripts, by path. If a host has no
             files, its timers are removed.
-        run: The id of the run, which is one execution of the plan.
-        laptop: The name of the operator's machine, which is recorded on each master that the run reserves.
     """
 
     inventory: Inventory
@@ -34,7 +32,6 @@ class SchedulePlanner:
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
-        """Return the phases that reserve the masters, write or delete the timers, and release the masters."""
         masters = build_masters(self.inventory, self.facts_by_host, self.run)
         steps = tuple(self._step(master) for master in masters if master.name in self.files_by_host)
         release = tuple(release_step(master) for master in masters)

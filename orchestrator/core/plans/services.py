@@ -1,8 +1,4 @@
-"""The steps and queries that stop, hold and start the services of a host.
-
-A hold is a systemd drop-in and a file that together keep a unit from starting, even after a reboot. A run is one
-execution of a plan. A probe is a set of read-only queries that check a condition on hosts.
-"""
+"""The steps and queries that stop, hold and start the services of a host."""
 
 from __future__ import annotations
 
@@ -47,7 +43,6 @@ class ServicePlanner:
     """The planner for stopping and holding the services on a run's hosts.
 
     Attributes:
-        run: The id of the run.
         stop_timeout_s: How long a process gets to exit before it is signalled again.
         quorum_is_lost: Whether the cluster was already down before the run. If so, the plan waits less. There are no
             requests to finish and no leader, and an API server that restarts meanwhile cannot cache old data.
@@ -250,7 +245,6 @@ class ServicePlanner:
         return query_script("stop/is_held.sh", values, "every unit is held down")
 
     def unhold_steps(self, machine: Machine) -> Iterable[Step]:
-        """Yield the step that removes the hold's systemd drop-ins."""
         values: ScriptValues = {"folder": machine.host.paths.units, "units": self.installed_units(machine)}
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
 

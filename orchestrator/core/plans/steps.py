@@ -1,8 +1,6 @@
 """Constructors for phases, steps, queries and probes, shared by all planners.
 
-A run is one execution of a plan. A plan consists of phases, and a phase consists of steps, each of which is one action
-on one host. A query is a read-only command. A probe is a set of queries that check a condition, and a barrier is the
-probe that ends a phase. `core.model.plan` describes the fields of these types.
+`core.model.plan` describes the fields of these types.
 """
 
 from __future__ import annotations
@@ -22,14 +20,12 @@ from orchestrator.core.runs.phases import PHASES
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 Target = TypeVar("Target", bound=RunHost)
-"""Any type of host on which a query can run."""
 
 
 def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
-    """Return the phase that claims the masters: it writes a file on each master that locks out other runs.
+    """Return the phase that claims the masters.
 
-    ``laptop`` is the name of the operator's machine. Every laptop claims the masters in the same order, so if two
-    laptops race, one of them fails at the first host.
+    Every laptop claims the masters in the same order, so if two laptops race, one of them fails at the first host.
     """
     ordered = sorted(masters, key=lambda master: master.name)
 
@@ -48,13 +44,11 @@ def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
 
 
 def claim_query(master: RunHost) -> Script:
-    """Return the query that checks that the run has the claim on this master."""
     values = {"state": master.state, "run": master.run}
     return query_script("claim/is_ours.sh", values, "this run holds the host")
 
 
 def release_step(master: RunHost) -> Step:
-    """Return the step that releases a host for the next run."""
     return script_step(StepName.RELEASE_CLAIM, master, "release the host", rerunnable=True)
 
 
@@ -131,22 +125,17 @@ def step_script(step: str) -> str:
 
 
 def step_dir(master: Machine, run: str, step: str) -> str:
-    """Return the directory in which a host records a step's start and result, with one subdirectory per attempt.
-
-    An attempt is one invocation of this tool that works on the run.
-    """
+    """Return the directory in which a host records a step's start and result, with one subdirectory per attempt."""
     return f"{master.state}/{run}/steps/{step}"
 
 
 def probe_one(master: RunHost, call: Call, *, wait_s: float = 0.0) -> Probe:
-    """Return a probe with a single query on one host."""
     return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
 
 def probe_all(
     masters: Iterable[Target], call: Callable[[Target], Exec | Script], *, wait_s: float = 0.0, dwell_s: float = 0.0
 ) -> Probe:
-    """Return a probe with one query per host. ``call`` builds the query for a host."""
     queries = tuple(Query(host=master.name, call=call(master)) for master in masters)
     return Probe(looks=queries, wait_s=wait_s, dwell_s=dwell_s)
 
@@ -211,5 +200,4 @@ def call_step(name: str, master: Machine, title: str, action: Exec | Script) -> 
 
 
 def short_unit_name(unit: str) -> str:
-    """Return the unit's name without the suffix `.service`."""
     return unit.removesuffix(".service")

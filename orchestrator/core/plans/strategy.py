@@ -1,7 +1,7 @@
 """The interface of a restore strategy, which decides how an etcd member gets the snapshot's data.
 
 The implementations are in `manual.py`, which uses etcd's own restore tool, and `aided.py`, which uses the
-distribution's agent. A step is an action on a host, and a query is a read-only check.
+distribution's agent.
 """
 
 from __future__ import annotations
@@ -22,9 +22,7 @@ class Strategy(Protocol):
     """The steps and queries that differ between restore strategies. Each method plans for one master."""
 
     @property
-    def snapshot(self) -> SnapshotFacts:
-        """The snapshot that is restored."""
-        ...
+    def snapshot(self) -> SnapshotFacts: ...
 
     @property
     def needs_peer_names(self) -> bool:
@@ -54,9 +52,7 @@ class Strategy(Protocol):
         """Return the query that checks that the preparation is complete."""
         ...
 
-    def keep_old_data_step(self, master: Master) -> Step:
-        """Return the step that sets the old data aside."""
-        ...
+    def keep_old_data_step(self, master: Master) -> Step: ...
 
     def commit_steps(self, master: Master) -> Iterable[Step]:
         """Return the steps that make etcd use the snapshot's data at its next start."""

@@ -26,7 +26,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 COPY_BYTES_PER_S = 100 << 20
 """The speed at which a master copies or restores data on its own disk."""
 UPLINK_BYTES_PER_S = 50_000_000 // 8
-"""The upload speed from the operator's machine to a master."""
+"""The upload speed from the laptop to a master."""
 REBOOT_S = 120
 """The time that one batch of workers needs to reboot."""
 

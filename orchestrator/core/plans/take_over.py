@@ -1,9 +1,9 @@
-"""Adaptation of a restore plan so that it takes over from an earlier run (an execution of a plan) that cannot finish.
+"""Adaptation of a restore plan so that it takes over from an earlier run that cannot finish.
 
 A restore already copes with stopped or blocked services, moved manifests and missing data. So only three things are
 added:
 
-- The new run takes over the claims, the files that reserve the masters. This blocks the earlier run permanently.
+- The new run takes over the claims. This blocks the earlier run permanently.
 - It cancels any restore that the earlier run has scheduled for the next start of etcd's pod.
 - It removes the earlier run's entries from the hosts files.
 

@@ -1,7 +1,7 @@
 """The volumes phase, in which persistent volumes are restored while etcd is down and about to start on the snapshot.
 
-Either a hook (a command from the operator's inventory) restores the volumes, or the operator does so while the run
-waits. A run is one execution of a plan. An abort or a rollback reverts the volumes in the same way.
+Either a hook restores the volumes, or the operator does so while the run waits. An abort or a rollback reverts the
+volumes in the same way.
 """
 
 from __future__ import annotations
@@ -30,8 +30,6 @@ class HookContext:
 
     Attributes:
         kind: The kind of run: `restore`, `abort` or `rollback`.
-        run: The id of the run.
-        cluster: The name of the cluster.
         undoes: The id of the run that is being undone, if any.
     """
 
@@ -87,8 +85,8 @@ def hook_steps(
 ) -> tuple[Step, ...]:
     """Return the steps that run a hook: one on each master in ``targets``, or a single one on the laptop.
 
-    A step on the laptop (the operator's machine) is listed under the first target. The names of ``masters`` are passed
-    in the hook's environment.
+    A step on the laptop is listed under the first target. The names of ``masters`` are passed in the hook's
+    environment.
     """
     common = context.environment(masters)
     undo = f"run {shell_line(policy.undo)}" if policy.undo else "left to the operator"

@@ -5,9 +5,9 @@ watches the cluster must restart, not only the kubelets. Such a client remembers
 gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
 that kept running through the restore. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
 
-A run is one execution of a plan. If the operator corrects the inventory and then resumes a run, this module replans the
-phase. The new plan is valid only for that `resume` command, and the plan that is stored on the hosts does not change.
-The steps keep their names, under which each worker records its restart, so no worker is restarted twice.
+If the operator corrects the inventory and then resumes a run, this module replans the phase. The new plan is valid only
+for that `resume` command, and the plan that is stored on the hosts does not change. The steps keep their names, under
+which each worker records its restart, so no worker is restarted twice.
 """
 
 from __future__ import annotations
@@ -35,7 +35,6 @@ from orchestrator.core.scripts import scripts_used_by
 RESTART_STEP = StepName.WORKERS_RESTART
 """The name of the step that restarts or reboots one worker."""
 REBOOT_TITLE = "reboot the workers, without a drain"
-"""The title of the phase if the restart policy is `reboot`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +42,6 @@ class WorkerRestartPlanner:
     """The planner for restarting a cluster's workers.
 
     Attributes:
-        run: The id of the run.
         with_masters: Whether to also restart the masters' containers that kept running through the restore.
         watches_are_stale: Whether the cluster's revision has gone back, so that existing watches miss changes.
     """
@@ -178,7 +176,6 @@ def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
 def workers_phase(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, run: str, strategy: Strategy
 ) -> Phase:
-    """Return the workers phase of a restore with this strategy."""
     is_bumped = strategy.expected.revision > strategy.snapshot.revision
     with_masters = not is_bumped and containers_outlive_run(inventory, distro)
     return WorkerRestartPlanner(

@@ -1,6 +1,4 @@
-"""Collect evidence of what a restored cluster contains, for the report of the restore.
-
-The evidence supplements the proof, which is the check that every member has the snapshot's hash.
+"""Collect evidence of what a restored cluster contains, which supplements the proof in the restore's report.
 
 The inputs are each member's output of `templates/host/observe/contents.sh` and the list of live keys. Only keys and
 revisions are read, never the contents of objects. A lease counts as renewed since the restore only if its revision is

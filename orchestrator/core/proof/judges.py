@@ -1,7 +1,7 @@
 """Judges: functions that turn the output of a probe into a verdict.
 
-A probe is a set of read-only queries that checks a condition on the hosts. Wherever a query can inspect a host's state,
-the verdict rests on that state, not on the exit status of the command that was meant to change the state.
+Wherever a query can inspect a host's state, the verdict rests on that state, not on the exit status of the command that
+was meant to change the state.
 """
 
 from __future__ import annotations

@@ -18,7 +18,6 @@ from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, QUERY_S
 from orchestrator.errors import suggest_command
 
 RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
-"""The command that restarts the old pods."""
 
 
 OldPods = Mapping[str, tuple[str, ...]]
@@ -54,7 +53,6 @@ def pod_age_queries(plan: Plan) -> dict[str, Script]:
 
 
 def read_ages(text: str) -> ContainerAges:
-    """Parse the output of `observe/pods.sh`."""
     facts = parse_facts(text)
     lines = (line.partition(" ") for line in facts.get("pods", "").splitlines())
     ages = ((name, to_int(age, None)) for age, _, name in lines)

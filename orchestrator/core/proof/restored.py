@@ -27,7 +27,6 @@ from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
 
 MAX_REASON_CHARS = 200
-"""How many characters of etcd's log message an explanation quotes at most."""
 _MAX_LINE_CHARS = 20_000  # matching _JSON_STRING_FIELD takes 250 bytes of memory per character
 _JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
 
@@ -213,7 +212,6 @@ def _pending_reason(member: RestoreOutput) -> str:
 
 
 def reports_healthy(health: str) -> bool:
-    """Return whether a response from etcd's `/health` says that the member is healthy."""
     try:
         return parse_health(health).healthy
     except ResponseError:

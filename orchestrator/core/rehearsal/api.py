@@ -78,7 +78,6 @@ class ResourceListing:
 
     Attributes:
         resource: The resource, as `GROUP/RESOURCE`.
-        objects: The number of objects that were listed.
         fault: Why the resource could not be listed, if that is the case.
     """
 

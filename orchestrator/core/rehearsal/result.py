@@ -27,7 +27,6 @@ class Rehearsal:
     Attributes:
         snapshot: The values that were computed from the snapshot file.
         served_hash: The HashKV that the restored etcd reported.
-        restore_s: How long the restore took.
         start_s: How long etcd then took to respond.
         api: The result of the API server check, or None if no API server was started.
         host: The host on which the rehearsal ran. It is empty for this laptop.
@@ -65,7 +64,6 @@ class Rehearsal:
 
     @property
     def is_good(self) -> bool:
-        """Whether etcd serves the snapshot, and the API server, if one was started, can read all of it."""
         return self.is_served and not (self.api and self.api.faults)
 
 

@@ -1,8 +1,4 @@
-"""The components that a run has stopped and not started again, derived from its plan and its markers.
-
-A run is one execution of a plan. Markers, or records, are the files in which a host records the start and the result of
-each step.
-"""
+"""The components that a run has stopped and not started again, derived from its plan and its markers."""
 
 from __future__ import annotations
 

@@ -1,9 +1,5 @@
 """Late masters, which a run skips for the time being because they are unreachable, fail or are too slow.
 
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. Markers, or
-records, are the files in which a host records each step. A hold (systemd drop-ins and a file) keeps a host's services
-from starting.
-
 `core.plans.late` decides in which phases it is safe to skip a master. A late master's services are held, so that a
 reboot starts nothing there. The other masters get a marker with the late master's name, and stay reserved for the run.
 A later attempt runs the phases that the late master has missed, and then starts that master.
@@ -26,7 +22,6 @@ RELEASE_STEPS = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 
 
 def balancer_advice(phases: Sequence[Phase]) -> str:
-    """Return the advice to take a late master out of load balancers."""
     if any(phase.by_quorum and phase.name is PhaseName.STOP for phase in phases):
         return "until then, take it out of your load balancer: an old API server there may still show the old data"
     return "until then, take it out of any load balancer that does not check /readyz"
@@ -208,5 +203,5 @@ def _optional_probe_without(probe: Probe | None, hosts: Collection[str]) -> Prob
 
 
 def probe_without_hosts(probe: Probe, hosts: Collection[str]) -> Probe:
-    """Return the probe (a set of read-only queries) without its queries to these hosts."""
+    """Return the probe without its queries to these hosts."""
     return probe.model_copy(update={"looks": tuple(query for query in probe.looks if query.host not in hosts)})

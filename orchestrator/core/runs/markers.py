@@ -1,11 +1,7 @@
 """Parsers for the output of the shell functions in ``templates/host.sh``.
 
-These functions run steps and report on markers, the files that record a step's start and result on its host. Their
-output is a few lines of words. Unknown lines are skipped, because a login shell may print a banner.
-
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. An action is the
-command of a step. A new attempt first "settles" each host: it waits for the actions of older attempts, and then
-"fences" those attempts, which locks them out.
+These functions run steps and report on markers. Their output is a few lines of words. Unknown lines are skipped,
+because a login shell may print a banner.
 """
 
 from __future__ import annotations
@@ -178,7 +174,6 @@ def parse_upload_state(text: str) -> PartialUpload | ActionOutcome:
 
 
 def fenced_message(newer: str) -> str:
-    """Return the message that a newer attempt has locked this attempt out of a host."""
     return f"attempt {newer} has taken over this host"
 
 

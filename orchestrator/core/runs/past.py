@@ -1,8 +1,4 @@
-"""The history of a cluster's runs, and what can still be done with each run.
-
-A run is one execution of a plan, such as a restore. Markers, or records, are the files in which a host records each
-step of a run.
-"""
+"""The history of a cluster's runs, and what can still be done with each run."""
 
 from __future__ import annotations
 
@@ -32,7 +28,6 @@ class PastRun:
 
     Attributes:
         stopped_in: The phase that the run did not complete, or empty if the run is complete.
-        undone_by: The id of the run that has undone this run, if any.
         finished_by: The id of the `finish` run that has deleted the old data left by this run, if any.
         commands: The commands that still apply to the run: `rollback`, `finish`, both or neither.
         superseded_by: The run ids of the later restores that are still in effect.

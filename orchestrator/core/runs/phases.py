@@ -2,10 +2,23 @@
 
 Terms
 
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
-machine on which this tool runs. A step is one action on one host, and markers are the files in which the host records
-the step's start and result. A probe is a read-only check of a condition. A claim is the file that reserves a master for
-one run.
+- A run is one execution of a plan. An attempt is one invocation of this tool that starts or resumes the run.
+- The laptop is the machine on which this tool runs. The journal is its log of a run's events.
+- A master is a host with an etcd member. A master is left out if the operator has declared it lost with `--without`.
+- Facts are what queries have observed on a host. A check turns facts into findings: notes, warnings and blockers. A
+  blocker prevents a plan.
+- A plan is a sequence of phases, and a phase has steps. A step is one action on one host. An action changes something:
+  it is a command, a file copy, a reboot, a hook or a pause. A hook is a command from the operator's inventory.
+- A query is a read-only command on one host. A probe is a condition, which a judge decides from the output of queries.
+  A barrier is the probe that ends a phase.
+- Markers are the files in which a host records a step's start and result. Records are markers that have been read.
+- A claim is the file that reserves a master for one run.
+- A hold is a systemd drop-in and a file that together keep stopped services from starting.
+- The strategy says who restores the data: the distribution's agent (aided), or this tool with etcd's own (manual).
+- The point of no return is the start phase, in which etcd starts on the restored data.
+- The proof verifies, by etcd's hash of all keys (HashKV), that every member has the snapshot's data.
+
+Settling, fencing and late masters are defined in points 4 and 5.
 
 Theory of operation
 

@@ -1,10 +1,6 @@
 """Decisions during a run: which steps are done, which steps run together, and which error results from a failure.
 
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. A probe is a
-read-only check, and a barrier is the probe that ends a phase. A hook is a command from the operator's inventory.
-
-Progress is never stored. It is always derived from the markers, or records: the files in which a host records the start
-and the result of each step.
+Progress is never stored. It is always derived from the markers.
 """
 
 from __future__ import annotations
@@ -113,7 +109,6 @@ def is_confirmed(step: Step, past: PriorResult, answers: frozenset[str]) -> bool
 
 
 def group_by_host(steps: Sequence[Step]) -> list[list[Step]]:
-    """Group the steps by host, keeping their order."""
     hosts: dict[str, list[Step]] = {}
     for step in steps:
         hosts.setdefault(step.host, []).append(step)
@@ -200,13 +195,11 @@ def is_optional(step: Step) -> bool:
 
 
 def starts_outage(step: Step) -> bool:
-    """Return whether the step stops services."""
     name = step_name(step.name)
     return name is not None and name.starts_outage
 
 
 def batches(steps: Sequence[Step], size: int) -> Iterator[Sequence[Step]]:
-    """Yield the steps in groups of at most ``size``."""
     for start in range(0, len(steps), size):
         yield steps[start : start + size]
 
@@ -255,7 +248,6 @@ def _hook_error(text: str, failures: Sequence[StepResult], run: str) -> HaltedEr
 
 
 def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:
-    """Return the error for a barrier that did not open."""
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
     if phase is PhaseName.START and verdict.answer is not ProbeAnswer.UNKNOWN:
         return _unproven_error(text, run)
@@ -292,7 +284,6 @@ def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resum
 
 
 def suggest_resume(run: str, *flags: str) -> NextStep:
-    """Return the suggestion to resume the run with these options."""
     return suggest_command("resume", run, *flags)
 
 

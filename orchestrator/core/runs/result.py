@@ -1,6 +1,6 @@
-"""The results of a step (one action on one host) and of a run (one execution of a plan).
+"""The results of a step and of a run.
 
-A failure on a host is a value, not an exception. A probe is a read-only check, such as whether a step had its effect.
+A failure on a host is a value, not an exception.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ class StepResult:
     Attributes:
         answer: YES for a success. For a failure: NO, WRONG if waiting will not help, or UNKNOWN if a host did not
             respond.
-        reason: Why the step failed.
         outcome: The outcome of the step's action, or None if the action did not run.
         unreachable: The hosts that did not respond. A step's probes may also query hosts other than the step's own.
         slow: The hosts in ``unreachable`` that accepted a connection but did not respond in time.
@@ -39,7 +38,6 @@ class StepResult:
 
     @classmethod
     def from_failed_probe(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepResult:
-        """Create the result of a step whose probe did not pass."""
         reasons = (reason if host == step.host else f"{host}: {reason}" for host, reason in verdict.reasons.items())
         return cls(
             step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.unreachable, verdict.slow
@@ -47,7 +45,6 @@ class StepResult:
 
     @classmethod
     def from_failed_action(cls, step: Step, outcome: ActionOutcome) -> StepResult:
-        """Create the result of a step whose action failed or did not finish."""
         answer, unreachable = (
             (ProbeAnswer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (ProbeAnswer.NO, ())
         )
@@ -77,7 +74,6 @@ class RunResult:
 
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.
-        failed_workers: The workers that could not be restarted.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         next_step: The command to suggest if workers have failed.
         down: The components that are still down, by host.
@@ -116,7 +112,7 @@ class RunResult:
     def etcd_outage_s(self) -> float | None:
         """The seconds from the start of etcd's shutdown until every member is verified, excluding pauses.
 
-        This is None unless a single invocation of this tool covered the whole period.
+        This is None unless a single attempt covered the whole period.
         """
         if self.etcd_down_at_s is None or self.etcd_up_at_s is None:
             return None

@@ -1,9 +1,4 @@
-"""The progress of a run by phase and host, derived from the markers on its hosts.
-
-A run is one execution of a plan. It claims (reserves) the masters first, and releases them last. Markers, or records,
-are the files in which a host records each step. A barrier is the check that ends a phase. A late master is one that the
-run has skipped for the time being, because it was unreachable, failed or was too slow.
-"""
+"""The progress of a run by phase and host, derived from the markers on its hosts."""
 
 from __future__ import annotations
 
@@ -43,7 +38,6 @@ class PhaseState:
     """The progress of one phase.
 
     Attributes:
-        hosts: The hosts in each state.
         reasons: An explanation for each host that has started the phase but not completed it.
     """
 

@@ -1,9 +1,5 @@
 """The timeline of a run over all its attempts, from the laptop's journal or from the markers on the hosts.
 
-A run is one execution of a plan, and an attempt is one invocation of this tool that works on the run. The laptop is the
-machine on which this tool runs, and the journal is its log of events. Markers are the files in which a host records the
-start and the end of each step.
-
 Markers are converted to journal events, so that the timeline is also available on a laptop without the journal.
 """
 
@@ -34,7 +30,6 @@ class StepSpan:
     Attributes:
         began_s: The start, as a Unix time.
         ended_s: The end, as a Unix time, or None if no end is known.
-        ok: Whether the step succeeded.
         reason: Why the step failed, if that is known.
     """
 

@@ -1,8 +1,6 @@
 """Detection of runs that `resume` cannot complete, and the command to suggest instead.
 
-A run is one execution of a plan. The command to suggest is the run's "way out": an abort, a rollback, an unlock or a
-new restore. An attempt is one invocation of this tool that works on the run, and a barrier is the check that ends a
-phase.
+That command is the run's "way out": an abort, a rollback, an unlock or a new restore.
 """
 
 from __future__ import annotations
@@ -45,7 +43,6 @@ def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -
 
 
 def explain_way_out(command: NextStep) -> str:
-    """Explain what a command from `way_out_command` does."""
     return _MEANINGS[command.words[0]]
 
 
@@ -80,8 +77,7 @@ def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orch
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:
     """Return whether another `resume` is pointless after these steps have failed.
 
-    The result is False if a hook (a command from the inventory) has failed, because only the operator can assess a
-    hook.
+    The result is False if a hook has failed, because only the operator can assess a hook.
     """
     if any(result.answer is ProbeAnswer.UNKNOWN or isinstance(result.step.act, Hook | LocalHook) for result in failed):
         return False
@@ -114,8 +110,6 @@ def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wr
     """Return whether another `resume` is pointless after reachable hosts have failed in a phase.
 
     Args:
-        plan: The run's plan.
-        phase: The phase that has failed.
         failed: The hosts that have failed.
         is_wrong: Whether a check has found a state that waiting cannot change.
         is_repeat: Whether an earlier attempt has already tried what failed.

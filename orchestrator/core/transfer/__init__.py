@@ -1,1 +1,1 @@
-"""Planning of how a file gets to all masters, from the operator's machine or from one master."""
+"""Planning of how a file gets to all masters, from the laptop or from one master."""

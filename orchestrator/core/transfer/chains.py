@@ -1,9 +1,8 @@
 """Decides the order in which hosts forward a file to one another.
 
-A chain starts at a sender, which is the laptop (the operator's machine) or a master that has the whole file. Each host
-forwards the data to the next host as it arrives, so the laptop uploads only one copy, regardless of the number of
-masters. All hosts of a chain receive the same bytes, so a resumed chain starts at the offset of the host that has
-received the least.
+A chain starts at a sender, which is the laptop or a master that has the whole file. Each host forwards the data to the
+next host as it arrives, so the laptop uploads only one copy, regardless of the number of masters. All hosts of a chain
+receive the same bytes, so a resumed chain starts at the offset of the host that has received the least.
 """
 
 from __future__ import annotations
@@ -41,7 +40,6 @@ class Chain:
 
     @property
     def links(self) -> tuple[tuple[str, str], ...]:
-        """The (sender, receiver) pairs of the chain in which the sender is a master."""
         pairs = zip((self.sender, *self.hosts), self.hosts, strict=False)
         return tuple(pair for pair in pairs if pair[0] != LAPTOP)
 
@@ -51,7 +49,6 @@ class TransferState:
     """The state of a transfer, from which the next chains are planned.
 
     Attributes:
-        size_bytes: The size of the file.
         received_bytes: For each host that waits for a chain, in inventory order, how many bytes it already has.
         receiving: The hosts that are in a running chain.
         complete: The hosts that have the whole file.

@@ -1,8 +1,8 @@
 """Determines which masters can send a file to which others, and which compression they use.
 
 The links between masters are found before anything is changed on the hosts. A link has two conditions. First, the
-sender must see the same SSH host key for the receiver as the laptop (the operator's machine) does. Second, the
-receiver's sshd must accept a key with a forced command.
+sender must see the same SSH host key for the receiver as the laptop does. Second, the receiver's sshd must accept a key
+with a forced command.
 """
 
 from __future__ import annotations
@@ -70,7 +70,6 @@ class Relay(Frozen):
 
     @property
     def pairs(self) -> frozenset[tuple[str, str]]:
-        """The (sender, receiver) pair of each link."""
         return frozenset((link.giver, link.taker) for link in self.links)
 
     @property
@@ -246,6 +245,5 @@ def describe_relay(relay: Relay, masters: Sequence[str], sender: str = LAPTOP) -
 
 
 def count_laptop_uploads(relay: Relay | None, masters: Sequence[str], sender: str = LAPTOP) -> int:
-    """Return how many copies of the file the laptop has to upload."""
     links = relay.pairs if relay else frozenset()
     return sum(chain.sender == LAPTOP for chain in first_chains(masters, links, sender))

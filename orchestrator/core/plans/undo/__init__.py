@@ -1,1 +1,1 @@
-"""Planners for abort, rollback, finish and unlock, which undo or clean up after an earlier execution of a plan."""
+"""Planners for abort, rollback, finish and unlock, which undo or clean up after an earlier run."""

@@ -1,4 +1,4 @@
-"""The plan of `finish`, which deletes what an earlier run (an execution of a plan) has left on the hosts.
+"""The plan of `finish`, which deletes what an earlier run has left on the hosts.
 
 This includes the old etcd data that the run has kept for a rollback.
 """

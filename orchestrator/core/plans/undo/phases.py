@@ -1,8 +1,5 @@
 """The phases and steps that the plans for abort, rollback, finish and unlock share.
 
-A run is one execution of a plan. It claims each master with a file that locks out other runs, and it sets a hold
-(systemd drop-ins and a file) to keep stopped services from starting.
-
 An undo is a run of its own, and takes over the claims of its target, the run that it undoes. This ends the target run
 permanently: its delayed actions are rejected, and it cannot be resumed. The parts that an undo has in common with a
 restore (stopping services, starting API servers, restarting workers) come from the restore's planner, under the undo's
@@ -165,7 +162,6 @@ def undo_release_phase(
     """Return the phase that cleans up and releases the hosts.
 
     Args:
-        target: The run that is undone.
         hosts_with_entries: The masters whose hosts file has entries from that run.
         removals: A function that returns further cleanup steps for a master.
         held: Whether the hold's systemd drop-ins must be removed.
@@ -207,7 +203,6 @@ def revert_renames_step(target: UndoTarget, master: Master) -> Step:
 
 
 def removal_step(owner_run: str, master: Master, name: str, title: str, *paths: str) -> Step:
-    """Return the step that deletes ``paths``, which the run ``owner_run`` created."""
     values: ScriptValues = {"undone": owner_run, "paths": paths}
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)
 

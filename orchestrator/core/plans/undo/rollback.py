@@ -1,7 +1,6 @@
 """The plan of a rollback, which puts every master's old data back after a restore has passed its point of no return.
 
-The point of no return is the start phase, in which etcd starts on the restored data. "The run" is the execution of the
-restore that is rolled back. It has kept the old data under another name.
+"The run" is the restore that is rolled back. It has kept the old data under another name.
 """
 
 from __future__ import annotations

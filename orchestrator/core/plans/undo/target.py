@@ -1,7 +1,7 @@
 """The target of an undo, and the queries and summaries that the undo plans share.
 
-A run is one execution of a plan. An undo (abort, rollback, finish or unlock) is a run of its own, and its target is the
-earlier run that it reverts or cleans up. The old data is what etcd had before the target run.
+An undo (abort, rollback, finish or unlock) is a run of its own, and its target is the earlier run that it reverts or
+cleans up. The old data is what etcd had before the target run.
 """
 
 from __future__ import annotations
@@ -55,10 +55,7 @@ class UndoTarget:
     Attributes:
         plan: The plan of the target run.
         run: The id of the undo itself.
-        laptop: The name of the machine that runs the undo.
         records: What each host has recorded about the target run's steps.
-        leftovers: What the target run has left, by host.
-        claims: The target run's claims, by host. A claim is the file that reserves a master for one run.
         holds: For each host whose services are kept from starting (held), the id of the run that holds them.
         other_leftovers: The leftovers of other runs that `finish` also deletes, by run and then by host.
         down: The components that are down, by host. The target run stopped them, or a run from which it took over.
@@ -84,12 +81,10 @@ class UndoTarget:
 
     @property
     def api_hosts(self) -> tuple[Machine, ...]:
-        """The hosts that run an API server but no etcd member."""
         return build_api_hosts(self.inventory, self.facts_by_host, self.run)
 
     @property
     def machines(self) -> tuple[Machine, ...]:
-        """The masters and the API hosts, which are all hosts whose services a rollback stops."""
         return (*self.masters, *self.api_hosts)
 
     @property
@@ -171,7 +166,6 @@ class UndoTarget:
         )
 
     def has_step_started(self, step: StepName, host: str) -> bool:
-        """Return whether the step has started on the host."""
         records = self.records.get(host, ())
         return any(step_name(record.step) is step and record.state is not ActionState.WAITING for record in records)
 
@@ -272,7 +266,6 @@ def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dic
 
 
 def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
-    """Describe what the cluster or the operator loses through an undo."""
     run, restored = target.plan.run, target.plan.restored
     if kind is PlanKind.FINISH and target.plan.kind is PlanKind.JOIN:
         return ("the data of the failed member; the member that replaced it is proven first",)
