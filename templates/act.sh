@@ -1,7 +1,6 @@
 #!/bin/sh
 # Runs the actions of one or more steps in order, detached from the process that started this script. The first failure
-# stops the sequence. RUN is the id of a restore or other operation, and STATE is the directory with the files of all
-# runs. ATTEMPT identifies one start or resume of the run.
+# stops the sequence. STATE is the directory with the files of all runs.
 # A step's action is the file `run` in STATE/RUN/steps/STEP/ATTEMPT. It runs at most once, and leaves these files there:
 #
 #   started   boot id, pid, the pid's start time, and seconds since 1970; written before the action changes anything

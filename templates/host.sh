@@ -1,8 +1,7 @@
-# Shell functions for one call to a host, sent after forget.sh and is_trusted.sh from host/lib. They are not stored on
-# the host. The caller appends one line with the function's name and its quoted arguments.
-# STATE is the directory with the files of all runs. RUN is the id of a restore or other operation, and ATTEMPT
-# identifies one start or resume of it. An attempt is fenced, and may change nothing, once a newer one exists. An action
-# is the script of one step. A run's claim is the file that reserves the host for that run.
+# Shell functions for one call to a host, sent after forget.sh and is_trusted.sh from host/lib/run. They are not
+# stored on the host. The caller appends one line with the function's name and its quoted arguments.
+# STATE is the directory with the files of all runs. RUN and ATTEMPT are the ids of a run and of its attempt. An attempt
+# is fenced, and may change nothing, once a newer one exists.
 umask 077
 export LC_ALL=C
 if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi # uutils' sync flushes all disks.

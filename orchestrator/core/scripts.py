@@ -18,7 +18,7 @@ LIBRARY_DIR = "lib/"
 """The subdirectory of SCRIPT_DIR with the fragments that scripts include. A fragment does not run on its own."""
 RELEASED_DIR = "released/"
 """The directory with one file per release. Each file lists the rendered scripts' hashes, in sha256sum's format."""
-FUNCTION_TEMPLATES = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
+FUNCTION_TEMPLATES = ("host/lib/run/forget.sh", "host/lib/run/is_trusted.sh", "host.sh")
 """The templates of the shell functions that start steps and lock out older attempts, in load order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """The only template syntax that the scripts use. Jinja would need as long as an SSH login to compile the scripts."""

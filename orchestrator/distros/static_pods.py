@@ -24,7 +24,7 @@ from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory
 
 _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
-"""Limits on the number and size of manifests. `lib/pod_facts.sh` applies them too, but a faulty host may not."""
+"""Limits on the number and size of manifests. `lib/facts/pod_facts.sh` applies them too, but a faulty host may not."""
 _MAX_FLAGS = 500
 """The limit on a container's flags. kube-apiserver has about 200."""
 

@@ -16,7 +16,7 @@ from orchestrator.core.text import to_int
 from orchestrator.distros.command import ExpansionBudget, unwrap_shell
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
-"""The properties that `templates/host/lib/unit_facts.sh` queries, in this order."""
+"""The properties that `templates/host/lib/facts/unit_facts.sh` queries, in this order."""
 
 
 _MAX_CHARACTERS = 200_000
@@ -79,7 +79,7 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:
-    """Read the service that `templates/host/lib/unit_facts.sh` printed under this name, `etcd` or `api`."""
+    """Read the service that `templates/host/lib/facts/unit_facts.sh` printed under this name, `etcd` or `api`."""
     prefix = f"{name}_environment_"
     numbers = sorted(to_int(fact.removeprefix(prefix)) for fact in facts if fact.startswith(prefix))
     files = [facts.get(f"{name}_environment_{number}", "") for number in numbers]

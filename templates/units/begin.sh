@@ -5,7 +5,7 @@ umask 077
 export LC_ALL=C
 echo() { printf '%s\n' "$*"; } # dash's builtin turns \n in a value into a newline.
 state='{{ state }}' folder='{{ folder }}' cluster='{{ cluster }}'
-{% include "host/lib/is_trusted.sh" %}
+{% include "host/lib/run/is_trusted.sh" %}
 is_private "$folder" >&2 || exit 1
 mkdir -p -m 700 "$folder" || exit 1
 exec 8>>"$folder/$lock" || exit 1

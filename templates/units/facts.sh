@@ -8,9 +8,9 @@
 #   known       JSON fields that were known when the schedule was installed
 #   prefix      the prefix of the API server's keys
 #   shared      for each file that all masters must share: its path, then its path as JSON
-{% include "host/lib/query_peer.sh" %}
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/encryption_keys.sh" %}
+{% include "host/lib/etcd/query_peer.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/kubernetes/encryption_keys.sh" %}
 encryption_names() { # FILE: prints `"PROVIDER NAME"` for each key, separated by commas.
     provider= comma=
     encryption_keys "$1" | while IFS=: read -r word key; do

@@ -7,7 +7,7 @@
 # ARCHIVER names the cluster and the host, because several masters may share one directory on a file server.
 archive=$folder/wal archiver='{{ archiver }}'
 {{ wal_paths }}
-{% include "host/lib/wal_archive.sh" %}
+{% include "host/lib/etcd/wal_archive.sh" %}
 continued_series() { # Prints the series whose next segment is in the live WAL. After a rollback, that is an older one.
     for path in "$archive"/$series_pattern; do
         [ -f "$path/.next" ] || continue

@@ -6,8 +6,8 @@
 #   every         the period in seconds, which `orchestrator backup status` reads
 every='{{ verify_s }}' lock=.verify.lock last=.verify.last
 {% include "units/begin.sh" %}
-{% include "host/lib/etcd_tools.sh" %}
-{% include "host/lib/sha256.sh" %}
+{% include "host/lib/etcd/etcd_tools.sh" %}
+{% include "host/lib/data/sha256.sh" %}
 {{ tool }}
 work=$folder/.verify
 trap 'rm -rf "$work"' EXIT

@@ -87,7 +87,7 @@ def test_templates_and_inventories_are_read_from_the_package(python: Path, tmp_p
     assert set(scripts) == {
         path.relative_to(ROOT / "templates/host").as_posix()
         for path in (ROOT / "templates/host").rglob("*.sh")
-        if path.parent.name != "lib"
+        if not path.is_relative_to(ROOT / "templates/host/lib")
     }
     assert len(clusters) == len(list((ROOT / "inventories").glob("kublr*.yml")))
 

@@ -149,7 +149,7 @@ def hash_kv(etcd: MemberHistory, revision: int) -> str:
 
 
 def hashkv_round(etcd: MemberHistory) -> dict[str, str]:
-    """Return the facts that templates/host/lib/hashkv.sh prints for a round revision."""
+    """Return the facts that templates/host/lib/etcd/hashkv.sh prints for a round revision."""
     revision = etcd.revision - etcd.revision % 100
     return {"round": f"{revision}\n", "hashkv_round": hash_kv(etcd, revision)}
 

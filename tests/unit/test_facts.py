@@ -48,5 +48,5 @@ def _printed() -> dict[str, set[str]]:
     return {
         file: {_FILLED_IN.sub("*", name.strip('"')) for name in _PRINTED.findall(text)}
         for file, text in _texts().items()
-        if file != "lib/facts.sh"
+        if file != "lib/facts/facts.sh"
     }

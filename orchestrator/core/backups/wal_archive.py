@@ -109,7 +109,7 @@ class WalArchive:
 
 
 def parse_archive(lines: Sequence[str]) -> WalArchive:
-    """Parse the output of `list_archive` in ``templates/host/lib/wal_archive.sh``, ignoring all other lines."""
+    """Parse the output of `list_archive` in ``templates/host/lib/etcd/wal_archive.sh``, ignoring all other lines."""
     histories: dict[str, _History] = {}
     size_bytes = 0
     for line in lines:

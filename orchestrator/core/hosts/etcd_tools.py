@@ -46,7 +46,7 @@ class RestoreTool:
 
 
 def parse_tools(text: str) -> tuple[RestoreTool, ...]:
-    """Parse the `PLACE VERSION PATH` lines that ``templates/host/lib/restore_tools.sh`` prints.
+    """Parse the `PLACE VERSION PATH` lines that ``templates/host/lib/etcd/restore_tools.sh`` prints.
 
     VERSION is `-` for a tool in an image.
     """

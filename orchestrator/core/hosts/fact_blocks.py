@@ -1,8 +1,8 @@
 """Parser for the facts that host scripts print. A fact is a named piece of text, such as the output of one command.
 
 Each fact is printed as plain text between two lines that carry a random UUID, and the first of these lines also has the
-fact's name (templates/host/lib/facts.sh). Unlike an encoding such as base64, this format needs no extra process on the
-host for each fact.
+fact's name (templates/host/lib/facts/facts.sh). Unlike an encoding such as base64, this format needs no extra process
+on the host for each fact.
 """
 
 from __future__ import annotations

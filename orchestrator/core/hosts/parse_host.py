@@ -40,7 +40,7 @@ _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
 
 def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> HostFacts:
-    """Parse the output of `templates/host/lib/host_facts.sh`, for a host of any role."""
+    """Parse the output of `templates/host/lib/facts/host_facts.sh`, for a host of any role."""
     machine = MachineFacts(
         hostname=facts.get("hostname", "").strip(),
         clock_offset_s=clock_offset_s,
@@ -187,7 +187,7 @@ _MAX_PATH_LENGTH = 4096
 
 
 def parse_unsafe_paths(text: str) -> tuple[str, ...]:
-    """Parse the paths that users other than root can change, as `untrusted_parts` in `lib/is_trusted.sh` prints."""
+    """Parse the paths that users other than root can change, as `untrusted_parts` in `lib/run/is_trusted.sh` prints."""
     lines = text.split("\n", _MAX_PATHS)[:_MAX_PATHS]
     return tuple(dict.fromkeys(line[:_MAX_PATH_LENGTH] for line in lines if line.startswith("/")))
 

@@ -117,7 +117,7 @@ _CHUNK_BYTES = 1 << 10
 
 
 def decompress_output(output: memoryview, max_bytes: int) -> Iterator[bytes]:
-    """Yield in small pieces the output that a host has compressed for a slow connection (`lib/maybe_gzip.sh`).
+    """Yield in small pieces the output that a host has compressed for a slow connection (`lib/facts/maybe_gzip.sh`).
 
     Plain output, from a host without gzip, is passed through.
     Raises ``ResponseError`` if the output is damaged or expands to more than ``max_bytes``.

@@ -17,7 +17,7 @@ _CERTIFICATE_FLAG_SUFFIXES = ("cert-file", "certfile", "ca-file", "cafile", "cli
 
 
 def format_requirements(pods: Iterable[StaticPod]) -> str:
-    """Return the list of requirements that `templates/host/lib/needs.sh` checks, one per line.
+    """Return the list of requirements that `templates/host/lib/facts/needs.sh` checks, one per line.
 
     etcd's certificates are left out, because they have their own checks.
     """
@@ -74,7 +74,7 @@ _MAX_REQUIREMENTS = 1000
 
 
 def read_start_requirements(facts: Mapping[str, str]) -> StartRequirements:
-    """Parse the output of `templates/host/lib/needs.sh`."""
+    """Parse the output of `templates/host/lib/facts/needs.sh`."""
     missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_MAX_REQUIREMENTS]]
     logins = [line.partition(" ")[::2] for line in facts.get("logins", "").splitlines()[:_MAX_REQUIREMENTS]]
     servers = [

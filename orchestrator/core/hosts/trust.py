@@ -26,7 +26,7 @@ class Certificate:
 
 
 def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
-    """Parse at most ``limit`` lines of the output of `templates/host/lib/certificate.sh`."""
+    """Parse at most ``limit`` lines of the output of `templates/host/lib/kubernetes/certificate.sh`."""
     rows = (line.split("\t") for line in text.splitlines()[:limit])
     return tuple(
         Certificate(path, state, ends, frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names)))

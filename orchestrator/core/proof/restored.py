@@ -238,7 +238,7 @@ def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> P
 
     Hashes are comparable only if both their revision and their compacted revision are equal. While clients are writing,
     each member is usually at a different newest revision when it is queried. So each also reports its hash at that
-    revision rounded down to a multiple of 100 (`templates/host/lib/hashkv.sh`), as a common point of comparison.
+    revision rounded down to a multiple of 100 (`templates/host/lib/etcd/hashkv.sh`), as a common point of comparison.
     """
     by_host = {
         host: {(entry.revision, entry.compacted_revision): entry.hash_kv for entry in host_hashes}

@@ -27,7 +27,7 @@ TOKEN_FILE, SERVICE_ACCOUNT_KEY_FILE, EGRESS_FILE, CERTIFICATE_DIRECTORY = (
     "egress.json",
     "certificates",
 )
-"""File names in the rehearsal's working directory. On a host, templates/host/lib/throwaway_api.sh creates them."""
+"""File names in the rehearsal's working directory. On a host, lib/kubernetes/throwaway_api.sh creates them."""
 BLOCKED_EGRESS_CONFIG = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",

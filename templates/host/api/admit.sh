@@ -1,3 +1,3 @@
 # Moves etcd's manifest from ASIDE back to kubelet's directory MANIFESTS, so that kubelet starts etcd.
 # values: manifests aside files...
-{% include "host/lib/move_manifests_back.sh" %}
+{% include "host/lib/kubernetes/move_manifests_back.sh" %}

@@ -3,8 +3,8 @@
 #   member       the directory `member` in the data directory of this host's etcd
 #   client_url   the URL of this host's etcd; the remaining values are its address and TLS files
 # Uses etcd's gateway. If that is off or refuses, runs etcdctl from the host or from etcd's container.
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/try_etcdctls.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/etcd/try_etcdctls.sh" %}
 alarm_request() { query_client POST /v3/maintenance/alarm "$1"; }
 tries_left=30
 while [ "$tries_left" -gt 0 ]; do

@@ -1,3 +1,3 @@
 # Moves the controller-manager's and scheduler's manifests from ASIDE back to MANIFESTS, so that kubelet starts them.
 # values: manifests aside files...
-{% include "host/lib/move_manifests_back.sh" %}
+{% include "host/lib/kubernetes/move_manifests_back.sh" %}

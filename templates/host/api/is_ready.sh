@@ -4,8 +4,8 @@
 #   private           a directory that holds the client's key while this script runs
 #   controller_pods   the controllers that run as static pods, separated by spaces
 #   controller_units  the controllers that run as units
-{% include "host/lib/api_ready.sh" %}
-{% include "host/lib/controllers.sh" %}
+{% include "host/lib/kubernetes/api_ready.sh" %}
+{% include "host/lib/kubernetes/controllers.sh" %}
 # Once the server has been started, wait here: over a slow connection, calling this script again costs a round trip.
 seconds=0
 if [ -e "$starts" ]; then seconds=3; fi

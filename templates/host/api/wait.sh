@@ -3,7 +3,7 @@
 # values: port seconds [private] [kubeconfig] addresses...
 #   private   a directory that holds the client's key while this script runs
 # A controller-manager that finds no API server for ten seconds exits, and kubelet delays its next start.
-{% include "host/lib/api_ready.sh" %}
+{% include "host/lib/kubernetes/api_ready.sh" %}
 deadline=$(($(date +%s) + seconds))
 until await_api 0 "$@" >/dev/null; do
     if [ "$(date +%s)" -ge "$deadline" ]; then

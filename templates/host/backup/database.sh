@@ -1,8 +1,8 @@
 # Builds a snapshot from a member's database alone, for when its WAL is damaged. The original data is only read.
 # values: member
 #   RUN/safety.db   the snapshot
-{% include "host/lib/throwaway_etcd.sh" %}
-{% include "host/lib/seal_database.sh" %}
+{% include "host/lib/etcd/throwaway_etcd.sh" %}
+{% include "host/lib/etcd/seal_database.sh" %}
 database=$member/snap/db
 [ -s "$database" ] || { echo "there is no $database"; exit 1; }
 enter_work_directory "$STATE/$RUN/salvage"

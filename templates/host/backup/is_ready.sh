@@ -4,7 +4,7 @@
 #   on_failure   a unit that systemd must be able to load
 #   wal          not empty if the WAL is archived, which needs gzip
 #   recipients   pairs of `-r` and a public key; none if backups are not encrypted
-{% include "host/lib/is_trusted.sh" %}
+{% include "host/lib/run/is_trusted.sh" %}
 is_private "$folder" || exit 1
 if [ -n "$on_failure" ]; then
     loaded=$(systemctl show --property=LoadState -- "$on_failure" 2>&1)

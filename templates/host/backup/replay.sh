@@ -4,7 +4,7 @@
 #   program      the etcd binary
 #   finished     a URL that appears in etcd's member list once the whole WAL is applied
 #   compressed   not empty if RUN/safety.db and RUN/safety.db.wal are compressed with gzip
-{% include "host/lib/throwaway_etcd.sh" %}
+{% include "host/lib/etcd/throwaway_etcd.sh" %}
 command -v curl >/dev/null || { echo "curl is not installed"; exit 1; }
 renice -n 19 -p "$$" >/dev/null 2>&1 # A live etcd may be serving.
 echo 1000 >/proc/self/oom_score_adj # If memory runs out, the kernel kills this etcd first.

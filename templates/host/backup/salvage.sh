@@ -12,9 +12,9 @@
 #   seconds         how long replaying the WAL may take
 #   quota           etcd's --quota-backend-bytes
 # The result is safety.db in the run's directory.
-{% include "host/lib/member_files.sh" %}
-{% include "host/lib/throwaway_etcd.sh" %}
-{% include "host/lib/seal_database.sh" %}
+{% include "host/lib/data/member_files.sh" %}
+{% include "host/lib/etcd/throwaway_etcd.sh" %}
+{% include "host/lib/etcd/seal_database.sh" %}
 result=$STATE/$RUN/safety.db
 if [ -e "$result" ]; then exit 0; fi
 enter_work_directory "$STATE/$RUN/salvage"

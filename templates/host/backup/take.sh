@@ -1,4 +1,4 @@
 # Takes a snapshot for a backup: with AGENT, the vendor's binary, if it is given, or else from the member at CLIENT_URL.
 # values: [agent] [member] [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 #   RUN/safety.db   the snapshot
-{% include "host/lib/take_snapshot.sh" %}
+{% include "host/lib/etcd/take_snapshot.sh" %}

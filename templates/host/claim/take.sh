@@ -1,10 +1,9 @@
-# Claims (reserves) this host for the run, by creating the file STATE/claim. At most one run can have the claim at a
-# time.
+# Claims this host for the run, by creating the file STATE/claim. At most one run can have the claim at a time.
 # values: laptop [undone]
 #   laptop   the name of the operator's machine, which others see in the claim
 #   undone   the id of the run that this run undoes; its claim is taken over, and it is kept from continuing
-{% include "host/lib/forget.sh" %}
-{% include "host/lib/holder.sh" %}
+{% include "host/lib/run/forget.sh" %}
+{% include "host/lib/run/holder.sh" %}
 claim=$STATE/claim mine=$STATE/$RUN/claim
 exit_as_taken() { describe_holder "$claim" >&2; exit 11; }
 

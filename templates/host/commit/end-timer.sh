@@ -1,5 +1,5 @@
 # Stops the timers of a backup schedule and removes its files. The backups stay.
 # values: files...
-{% include "host/lib/act.sh" %}
-{% include "host/lib/remove_units.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/services/remove_units.sh" %}
 remove_units "$@" && systemctl daemon-reload

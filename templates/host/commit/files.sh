@@ -7,8 +7,8 @@
 #   paths             the paths to install; each directory comes before its contents
 #   STATE/RUN/placed  the record for an undo. Before a path changes, it gets a line KIND CONTENT_ID PATH, where KIND is
 #                     `old` (replaces a file), `new` or `folder`
-{% include "host/lib/act.sh" %}
-{% include "host/lib/put_files.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/put_files.sh" %}
 refuse_if_units_run $units
 placed=$STATE/$RUN/placed
 has_selinux() { [ -e /sys/fs/selinux/enforce ]; }

@@ -1,6 +1,6 @@
 # Exits 0 if these paths match their copies in FROM, the directory with the files of the backup archive.
 # values: from paths...
-{% include "host/lib/put_files.sh" %}
+{% include "host/lib/data/put_files.sh" %}
 code=0
 for path; do
     is_same "$from$path" "$path" || { echo "$path is not as in the archive"; code=1; }

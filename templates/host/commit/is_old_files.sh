@@ -1,6 +1,6 @@
 # Exits 0 if every file that was set aside by the run with the id UNDONE is back in its place.
 # values: state undone
-{% include "host/lib/put_files.sh" %}
+{% include "host/lib/data/put_files.sh" %}
 [ -e "$state/$undone/placed" ] || exit 0
 code=0 tab=$(printf '\t')
 while IFS=$tab read -r _ _ path; do

@@ -7,4 +7,4 @@ if [ "$(cat "$list")" = none ]; then
 else
     [ -d "$member" ] || { echo "$member is gone"; exit 1; }
 fi
-{% include "host/lib/nothing_scheduled.sh" %}
+{% include "host/lib/data/nothing_scheduled.sh" %}

@@ -1,7 +1,7 @@
 # Exits 0 if MEMBER holds the old data, rather than the data that was restored by the run with the id UNDONE.
 # values: state undone member kept
 #   kept   where that run sets the old data aside
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 check_old_data "$state" || exit 1
 if [ -e "$kept" ] || [ -e "$kept.empty" ]; then
     echo "the old data is in $kept"

@@ -2,7 +2,7 @@
 # values: state undone data member kept
 #   undone   the id of the run that is being undone
 #   kept     where that run sets the old data aside
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 check_old_data "$state" || exit 1
 [ ! -e "$kept" ] || { echo "the old data is in $kept"; exit 1; }
-{% include "host/lib/nothing_scheduled.sh" %}
+{% include "host/lib/data/nothing_scheduled.sh" %}

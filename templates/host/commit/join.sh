@@ -14,12 +14,12 @@
 # The file `joined` in the run's directory marks success. A non-empty `joined.part` means that etcd has joined, but
 # its WAL files have yet to move to the real WAL directory.
 # To keep clients away, etcd serves them only on a Unix socket that root and its own user can open.
-{% include "host/lib/act.sh" %}
-{% include "host/lib/hashkv.sh" %}
-{% include "host/lib/wal.sh" %}
-{% include "host/lib/etcd_tools.sh" %}
-{% include "host/lib/as_etcd.sh" %}
-{% include "host/lib/no_etcd_settings.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/etcd/hashkv.sh" %}
+{% include "host/lib/data/wal.sh" %}
+{% include "host/lib/etcd/etcd_tools.sh" %}
+{% include "host/lib/etcd/as_etcd.sh" %}
+{% include "host/lib/etcd/no_etcd_settings.sh" %}
 user=${owner%% *} # UID:GID
 joined=$STATE/$RUN/joined data=${member%/*} # `data` is the parent of MEMBER.
 socket=kr-$RUN:0 # relative, because etcd accepts only HOST:PORT as an address (etcd 3.5, client/pkg/types/urls.go)

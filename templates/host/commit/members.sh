@@ -5,8 +5,8 @@
 #   client_url    the URL of this host's etcd, which receives the requests; MEMBER is its `member` directory
 #   learner       not empty to add a learner, which does not vote until promoted, so that the others keep their quorum
 #   RUN/members   marks success: from then on the new member may have started, and must not be removed again
-{% include "host/lib/act.sh" %}
-{% include "host/lib/member_list.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/etcd/member_list.sh" %}
 marker=$STATE/$RUN/members
 if [ -e "$marker" ]; then exit 0; fi
 

@@ -1,8 +1,8 @@
 # Undoes the installation of files by the run with the id UNDONE: puts the old files back and deletes the new ones. If a
 # new file has changed since it was installed, it is kept under a name that contains this run's id.
 # values: undone units...
-{% include "host/lib/act.sh" %}
-{% include "host/lib/put_files.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/put_files.sh" %}
 placed=$STATE/$undone/placed
 [ -e "$placed" ] || exit 0
 if [ -e "$STATE/$undone/finished" ]; then refuse "run $undone is finished: its old files are deleted"; fi

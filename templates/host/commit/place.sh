@@ -1,8 +1,8 @@
 # Renames the restored data from STAGED/member to MEMBER, from where the old data has been moved away. A separate WAL is
 # moved first, file by file, from STAGED_WAL to WAL. That order is safe, because etcd cannot start on a WAL alone.
 # values: staged member [staged_wal] [wal]
-{% include "host/lib/act.sh" %}
-{% include "host/lib/member_files.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/member_files.sh" %}
 list=$STATE/$RUN/staged # lists the restored files
 refuse_unless_held
 [ -e "$STATE/$RUN/kept" ] || refuse "the old data was not set aside"

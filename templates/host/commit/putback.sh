@@ -1,8 +1,8 @@
 # Renames the old data from KEPT back to MEMBER. The run with the id UNDONE set it aside and left a copy in MEMBER. No
 # etcd has started on that copy, so the copy is deleted.
 # values: member kept undone
-{% include "host/lib/act.sh" %}
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 check_old_data "$STATE" || exit 3
 copy=$kept.copy
 if [ ! -e "$kept" ]; then # The old data is already in place.

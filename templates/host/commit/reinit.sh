@@ -2,7 +2,7 @@
 # values: data
 #   RUN/result.before   identifies the pod's previous command-result, so that a new one can be recognized
 # See the vendor's page, "Restoring single etcd instance". The pod knows other commands too; this script writes only one.
-{% include "host/lib/act.sh" %}
+{% include "host/lib/run/act.sh" %}
 before=$STATE/$RUN/result.before
 if [ -e "$data/command" ]; then
     if [ "$(cat "$data/command")" = reinitialize ] && [ -e "$before" ]; then

@@ -1,8 +1,8 @@
 # Makes AGENT, the vendor's binary, schedule the restore of SNAPSHOT for the next start of etcd's pod.
 # values: agent snapshot member data sha256
 # See the vendor's page, "Aided restoration of a snapshot". This is never a dry run: the next pod start destroys the data.
-{% include "host/lib/act.sh" %}
-{% include "host/lib/is_trusted.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/run/is_trusted.sh" %}
 refuse_unless_held
 refuse_if_etcd_runs "$member"
 may_run "$agent" || exit 1

@@ -1,8 +1,8 @@
 # Writes the files of a backup schedule, each with a rename, and starts its timers.
 # values: files...
 #   files   pairs of PATH and TEXT; a file with an empty TEXT is removed
-{% include "host/lib/act.sh" %}
-{% include "host/lib/remove_units.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/services/remove_units.sh" %}
 timers=
 while [ "$#" -gt 0 ]; do
     if [ -z "$2" ]; then

@@ -5,9 +5,9 @@
 #   kept           where that run set the old data aside; KEPT_WAL has the old WAL
 #   aside          where the current data goes; ASIDE_WAL gets the current WAL
 #   RUN/returned   device, inode, birth time, size and path of every file that was put back, or `none`
-{% include "host/lib/act.sh" %}
-{% include "host/lib/cancel_scheduled_restore.sh" %}
-{% include "host/lib/intact.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/cancel_scheduled_restore.sh" %}
+{% include "host/lib/data/intact.sh" %}
 returned=$STATE/$RUN/returned kept_list=$STATE/$undone/kept
 umask 077
 refuse_unless_held

@@ -3,9 +3,9 @@
 # values: member kept undone staged [wal] [kept_wal] [staged_wal]
 #   undone   the id of the run that restored the data
 #   kept     where that run set the old data aside; KEPT_WAL has the old WAL
-{% include "host/lib/act.sh" %}
-{% include "host/lib/intact.sh" %}
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/intact.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 check_old_data "$STATE" || exit 3
 list=$STATE/$undone/kept
 if [ ! -e "$list" ] && [ ! -e "$kept" ] && [ ! -e "$kept.empty" ]; then

@@ -3,9 +3,9 @@
 # values: data member kept undone schedules
 #   kept        where that run sets the old data aside
 #   schedules   the directory of the step in which that run schedules the restore
-{% include "host/lib/act.sh" %}
-{% include "host/lib/cancel_scheduled_restore.sh" %}
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/cancel_scheduled_restore.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 check_old_data "$STATE" || exit 3
 [ -e "$data/restore.db" ] || exit 0
 set -- "$schedules"/*/started

@@ -5,8 +5,8 @@
 #   sockets   the sockets that must be closed, as a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
 # A unit's state proves little, because containers may outlive their runtime. So this also checks etcd's lock on its
 # database, listening sockets, and processes.
-{% include "host/lib/control_plane_stopped.sh" %}
-{% include "host/lib/data_containers.sh" %}
+{% include "host/lib/services/control_plane_stopped.sh" %}
+{% include "host/lib/services/data_containers.sh" %}
 code=0
 # The test for existence comes first, because flock would create the file.
 if [ -n "$member" ] && [ -e "$member/snap/db" ] && ! flock -n "$member/snap/db" true; then
@@ -22,4 +22,4 @@ if [ -n "$data" ] && data_containers "$data" | grep -q .; then
     code=1
 fi
 check_control_plane_stopped
-{% include "host/lib/inactive_units.sh" %}
+{% include "host/lib/services/inactive_units.sh" %}

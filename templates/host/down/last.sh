@@ -12,8 +12,8 @@
 # If they never do, this script wastes `seconds`, which is about as long as an unanswered leadership transfer would
 # take. A frozen peer never disconnects, but a leader without a quorum steps down within two election timeouts
 # (raft, CheckQuorum).
-{% include "host/lib/query_client.sh" %}
-fetch_s=2 # the timeout of each query_client request, in seconds (see lib/fetch.sh)
+{% include "host/lib/etcd/query_client.sh" %}
+fetch_s=2 # the timeout of each query_client request, in seconds (see lib/etcd/fetch.sh)
 status_field() { # NAME: prints the value of "NAME":"VALUE" in the JSON in `status`.
     # Both patterns match the text "NAME":" literally. The value is between that text and the next quote.
     case $status in

@@ -3,8 +3,8 @@
 #   seconds   the delay before the second SIGTERM, and from then until SIGKILL; at least the pod's grace period
 #   ender     the systemd unit that is expected to send the first SIGTERM, such as kubelet
 #   data      the data volume, if nothing else stops the containers that mount it
-{% include "host/lib/stop_processes.sh" %}
-{% include "host/lib/data_containers.sh" %}
+{% include "host/lib/services/stop_processes.sh" %}
+{% include "host/lib/services/data_containers.sh" %}
 own_etcd() { etcds_using "$member/snap/db"; }
 own_containers() { data_containers "$data"; }
 stop_processes own_etcd

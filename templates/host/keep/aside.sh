@@ -6,9 +6,9 @@
 #   RUN/kept.inode   the inode of the old member directory, until RUN/kept exists
 #   RUN/kept.stats   inode, size, modification time and path of every old file; an undo requires them to be unchanged
 # The data is renamed before the WAL, because etcd cannot start on a WAL alone.
-{% include "host/lib/act.sh" %}
-{% include "host/lib/member_files.sh" %}
-{% include "host/lib/set_member_aside.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/member_files.sh" %}
+{% include "host/lib/data/set_member_aside.sh" %}
 list=$STATE/$RUN/kept
 umask 077
 refuse_unless_held

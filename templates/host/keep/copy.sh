@@ -6,10 +6,19 @@
 #   RUN/kept.sums   the sha256 of every old file
 #   KEPT.part       the copy until it is complete; afterwards, on a host without birth times, hard links to its files
 # The copy need not be verified or flushed: the files in KEPT are the originals, and the copy will be discarded.
-{% include "host/lib/act.sh" %}
-{% include "host/lib/files.sh" %}
-{% include "host/lib/set_member_aside.sh" %}
-{% include "host/lib/sha256_of_files.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/files.sh" %}
+{% include "host/lib/data/set_member_aside.sh" %}
+sha256_of_files() ( # DIRECTORY: hashes every file below it, in the output format of sha256sum.
+    cd "$1" || exit 1
+    if command -v openssl >/dev/null; then # faster: see sha256.sh
+        # openssl puts a `*` before each path, which is removed.
+        find . -type f -exec openssl dgst -sha256 -r {} + | while read -r sum path; do echo "$sum  ${path#\*}"; done
+    else
+        find . -type f -exec sha256sum {} +
+    fi
+)
+
 list=$STATE/$RUN/kept
 umask 077
 refuse_unless_held

@@ -1,5 +1,5 @@
 # Exits 0 if no file of the old data has changed since it was set aside in KEPT. An undo runs this check.
 # values: state run kept [kept_wal]
-{% include "host/lib/intact.sh" %}
+{% include "host/lib/data/intact.sh" %}
 [ -d "$kept" ] || { echo "$kept is gone"; exit 1; }
 is_intact "$state/$run/kept" "$kept" "$kept_wal" || { echo "$kept is no longer what was kept"; exit 1; }

@@ -6,10 +6,10 @@
 #   kubeconfig   a file on this host with a client certificate or a token, for one user of one cluster
 #   seconds      how long to wait for lease renewals; with 0 there is no watch
 #   resources    GROUP/RESOURCE to count; the core group is empty
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/readyz.sh" %}
-{% include "host/lib/api_client.sh" %}
-{% include "host/lib/api_versions.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
+{% include "host/lib/kubernetes/api_versions.sh" %}
 find_api "$port" $addresses
 if [ "$ready" != ok ] && ! needs_login; then
     printf %s "$ready" | fact readyz

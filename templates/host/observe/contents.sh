@@ -2,9 +2,9 @@
 # Changes nothing.
 # values: revision
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/hashkv.sh" %}
-{% include "host/lib/query_client.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/etcd/hashkv.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
 count_keys() { # REVISION: a range whose start and end are both a zero byte (AA== in base64) means all keys.
     query_client POST /v3/kv/range \
         "{\"key\":\"AA==\",\"range_end\":\"AA==\",\"count_only\":true,\"serializable\":true,\"revision\":$1}"

@@ -1,7 +1,7 @@
 # Describes each of these paths that exists, one per line, and lists the users and groups that this host lacks.
 # values: users groups paths...
 #   users, groups   names, separated by spaces
-{% include "host/lib/sha256.sh" %}
+{% include "host/lib/data/sha256.sh" %}
 for name in $users; do getent passwd "$name" >/dev/null || printf 'user\t%s\n' "$name"; done
 for name in $groups; do getent group "$name" >/dev/null || printf 'group\t%s\n' "$name"; done
 for path; do

@@ -5,12 +5,12 @@
 #   manifests             kubelet's manifest directory, if control plane components may be static pods
 #   agent                 the vendor's binary that manages etcd, if there is one
 #   etcd_unit, api_unit   the unit names, if etcd and the API server may be units
-{% include "host/lib/host_facts.sh" %}
-{% include "host/lib/kubelet_facts.sh" %}
-{% include "host/lib/node_facts.sh" %}
-{% include "host/lib/pod_facts.sh" %}
-{% include "host/lib/unit_facts.sh" %}
-{% include "host/lib/archiver_facts.sh" %}
+{% include "host/lib/facts/host_facts.sh" %}
+{% include "host/lib/facts/kubelet_facts.sh" %}
+{% include "host/lib/facts/node_facts.sh" %}
+{% include "host/lib/facts/pod_facts.sh" %}
+{% include "host/lib/facts/unit_facts.sh" %}
+{% include "host/lib/facts/archiver_facts.sh" %}
 host_facts "$@"
 node_facts
 archiver_facts "$state"/wal-*.sh

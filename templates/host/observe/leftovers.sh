@@ -2,8 +2,8 @@
 # values: state run data member kept others...
 #   kept     where the run sets the old data aside
 #   others   further paths that the run may have created
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/old_data.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/data/old_data.sh" %}
 undone=$run # check_old_data reads the run's id from `undone`.
 check_old_data "$state" >/dev/null || echo yes | fact missing
 if [ "$(cat "$state/$run/kept" 2>/dev/null)" = none ]; then

@@ -4,8 +4,8 @@
 #   limit      the maximum number of keys
 #   revision   the revision to read; 0 means the newest
 # The member responds from its local store, so no quorum is needed.
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/maybe_gzip.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/facts/maybe_gzip.sh" %}
 fetch_s=30
 # A range end of one zero byte means all keys from FIRST on.
 query_client POST /v3/kv/range \

@@ -1,6 +1,6 @@
 # Prints the name of a member's last WAL file, and its content, compressed if gzip is installed. Changes nothing.
 # values: wal
-{% include "host/lib/maybe_gzip.sh" %}
+{% include "host/lib/facts/maybe_gzip.sh" %}
 last=
 for file in "$wal"/*.wal; do last=$file; done # The names sort by age.
 [ -s "$last" ] || { echo "there is no log in $wal"; exit 1; }

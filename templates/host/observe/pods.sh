@@ -1,8 +1,8 @@
 # Reports how long each pod container has been running. On a master, also reports how long ago etcd was restored.
 # Changes nothing.
 # values: state
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/pods.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/kubernetes/pods.sh" %}
 read -r up _ </proc/uptime
 now=${up%.*}${up#*.} # the uptime without its decimal point, which gives ticks: Linux has 100 a second
 restored=$(restored_at "$state")

@@ -1,10 +1,10 @@
-# Reports which run has claimed (reserved) the host, and the state of each step of the run with the id RUN. Without RUN,
+# Reports which run has claimed the host, and the state of each step of the run with the id RUN. Without RUN,
 # reports the steps of the run that has the claim. Changes nothing.
 # values: state [run]
-{% include "host/lib/forget.sh" %}
+{% include "host/lib/run/forget.sh" %}
 {% include "host.sh" %}
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/run_facts.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/run_facts.sh" %}
 run_facts "$state"
 if [ -z "$run" ] && [ -e "$state/claim" ]; then
     run=$(cat "$state/claim")

@@ -1,7 +1,7 @@
 # Reports a backup schedule's timers and files, and the results of its backups and verifications. Changes nothing.
 # values: files...
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/archiver_facts.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/archiver_facts.sh" %}
 if [ -d /run/systemd/system ]; then echo yes | fact systemd; fi
 units_in_state() { # STATE PATH...: prints the names of the units among these files that are in that state.
     state=$1

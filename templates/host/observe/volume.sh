@@ -7,15 +7,15 @@
 #   program      the etcd binary, if it is installed on the host
 #   prefix       the prefix of the API server's keys
 #   encryption   the configuration file for encryption at rest
-#   needs        the files, certificates and images to check; see lib/needs.sh
+#   needs        the files, certificates and images to check; see lib/facts/needs.sh
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/encryption_facts.sh" %}
-{% include "host/lib/query_peer.sh" %}
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/restore_tools.sh" %}
-{% include "host/lib/needs.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/encryption_facts.sh" %}
+{% include "host/lib/etcd/query_peer.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/etcd/restore_tools.sh" %}
+{% include "host/lib/facts/needs.sh" %}
 resolve_links() { readlink -f "$1" || echo "$1"; }
 mount_points() { cut -d ' ' -f 5 /proc/self/mountinfo; }
 

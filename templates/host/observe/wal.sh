@@ -3,8 +3,8 @@
 # values: data member [wal] state cluster [base_directory]
 #   data, member, wal   etcd's data volume, its `member` directory, and its WAL directory if that is separate
 #   base_directory      the directory of the backup that the WAL is replayed onto, if that backup is on a master
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/maybe_gzip.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/maybe_gzip.sh" %}
 read_blocks() { # FILE FIRST COUNT: prints blocks of 256 KiB.
     dd if="$1" bs=262144 skip="$2" count="$3" 2>/dev/null
 }

@@ -7,15 +7,15 @@
 #   kubeconfig   a file on this host with a client certificate or a token, for one user of one cluster
 #   seconds      how long to wait for each response
 #   requests     two lines per request: method, media type and path; then the body, which may be empty
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/readyz.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
 umask 077
 private=$(mktemp -d "$memory/orchestrator.XXXXXX") || exit 1
 folder=$private/client
 clean_up() { rm -rf -- "$private"; }
 trap clean_up EXIT
 trap 'exit 1' HUP INT TERM
-{% include "host/lib/api_client.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
 find_api "$port" $addresses
 printf %s "$ready" | fact readyz # "Unauthorized" is acceptable, because the requests below log in.
 [ -n "$ready" ] || exit 0

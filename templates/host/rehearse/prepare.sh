@@ -5,9 +5,9 @@
 #   api       not empty if the rehearsal needs an API server
 #   api_port  the port of this host's own API server, if it has one
 #   brought   the names of the binaries that the laptop has just uploaded, if any
-{% include "host/lib/find_server.sh" %}
-{% include "host/lib/find_api_server.sh" %}
-{% include "host/lib/holder.sh" %}
+{% include "host/lib/etcd/find_server.sh" %}
+{% include "host/lib/kubernetes/find_api_server.sh" %}
+{% include "host/lib/run/holder.sh" %}
 cd "$STATE/$RUN" || exit 1
 rm -rf throwaway snapshot.db*
 for name in etcd etcdutl etcdctl kube-apiserver; do

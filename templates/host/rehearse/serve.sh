@@ -10,11 +10,11 @@
 #   RUN/snapshot.db, RUN/etcd, RUN/etcdutl or RUN/etcdctl, RUN/kube-apiserver   the files that the laptop uploaded
 #   listed         an output file next to this step's log. It has the API server's start time, ready time and version,
 #                  then a line per resource
-{% include "host/lib/throwaway_etcd.sh" %}
-{% include "host/lib/find_server.sh" %}
-{% include "host/lib/find_api_server.sh" %}
-{% include "host/lib/throwaway_api.sh" %}
-{% include "host/lib/holder.sh" %}
+{% include "host/lib/etcd/throwaway_etcd.sh" %}
+{% include "host/lib/etcd/find_server.sh" %}
+{% include "host/lib/kubernetes/find_api_server.sh" %}
+{% include "host/lib/kubernetes/throwaway_api.sh" %}
+{% include "host/lib/run/holder.sh" %}
 uptime_s() { read -r up _ </proc/uptime && echo "$up"; }
 renice -n 19 -p "$$" >/dev/null 2>&1 # A live etcd may be serving.
 if command -v ionice >/dev/null; then ionice -c 3 -p "$$"; fi

@@ -2,4 +2,4 @@
 # values: hosts [undone]
 #   undone   the id of the run that added the lines, if this run undoes that run
 run=${undone:-$RUN} lines=
-{% include "host/lib/hosts_block.sh" %}
+{% include "host/lib/run/hosts_block.sh" %}

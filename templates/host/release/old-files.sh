@@ -1,7 +1,7 @@
 # Deletes the old files that were set aside by the run with the id UNDONE, when it installed a master's files.
 # values: undone
 #   UNDONE/finished   written first; from then on that run cannot be undone
-{% include "host/lib/put_files.sh" %}
+{% include "host/lib/data/put_files.sh" %}
 [ -e "$STATE/$undone/placed" ] || exit 0
 : >"$STATE/$undone/finished" || exit 1
 sync "$STATE/$undone" || exit 1

@@ -1,3 +1,3 @@
 # Removes the files that were left behind by the run with the id UNDONE.
 # values: undone paths...
-{% include "host/lib/remove_made.sh" %}
+{% include "host/lib/data/remove_made.sh" %}

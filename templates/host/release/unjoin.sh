@@ -1,3 +1,3 @@
 # Removes the files next to a joining member's data that were created by the run with the id UNDONE.
 # values: undone paths...
-{% include "host/lib/remove_made.sh" %}
+{% include "host/lib/data/remove_made.sh" %}

@@ -1,8 +1,8 @@
 # Removes the old data in KEPT, which was set aside by the run with the id UNDONE. Refuses if that data has changed, or
 # if it is the only data left because MEMBER is gone.
 # values: member kept undone [kept_wal]
-{% include "host/lib/act.sh" %}
-{% include "host/lib/intact.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/data/intact.sh" %}
 for path in "$kept" ${kept_wal:+"$kept_wal"}; do
     case $path in *.kr-"$undone") ;; *) refuse "$path is not named after run $undone" ;; esac
 done

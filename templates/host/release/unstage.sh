@@ -1,3 +1,3 @@
 # Removes the snapshot of the run with the id UNDONE, and the data that was restored from it but never put in place.
 # values: undone paths...
-{% include "host/lib/remove_made.sh" %}
+{% include "host/lib/data/remove_made.sh" %}

@@ -3,7 +3,7 @@
 #   program      where the copy goes
 #   full_image   the image's name with registry and tag
 #   brought      not empty if the laptop has already uploaded the binary to PROGRAM
-{% include "host/lib/etcd_tools.sh" %}
+{% include "host/lib/etcd/etcd_tools.sh" %}
 if [ -n "$brought" ]; then
     if chmod 700 "$program" && tool_version "$program"; then exit 0; fi
     echo "the file in --etcd is not an etcd that runs on $(uname -sm)"
@@ -13,4 +13,4 @@ place=image path=$image version= copy=$program names=etcd option=--etcd # the in
 if pid=$(etcd_pid "$member") && running=$(readlink "/proc/$pid/exe"); then
     place=running path=$running
 fi
-{% include "host/lib/copy_program.sh" %}
+{% include "host/lib/etcd/copy_program.sh" %}

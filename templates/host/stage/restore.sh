@@ -10,8 +10,8 @@
 #   owner        `UID:GID MODE LABEL` of the old member directory
 #   client_url   the URL of the live etcd
 #   RUN/staged   inode, birth time, size and path of every restored file
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/member_files.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/data/member_files.sh" %}
 list=$STATE/$RUN/staged wal=$staged_wal
 if [ -e "$list" ]; then exit 0; fi
 umask 077

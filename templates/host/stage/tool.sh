@@ -4,5 +4,5 @@
 #   path      the tool's path there, or the name of the image
 #   version   the version that the tool must have
 names="etcdutl etcdctl" option=--etcdutl
-{% include "host/lib/etcd_tools.sh" %}
-{% include "host/lib/copy_program.sh" %}
+{% include "host/lib/etcd/etcd_tools.sh" %}
+{% include "host/lib/etcd/copy_program.sh" %}

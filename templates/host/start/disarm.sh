@@ -4,8 +4,8 @@
 #   kept   where the old data was set aside
 # The file is renamed only while the member serves. A host that has rebooted since its data was verified may be
 # restoring again, and the rename would leave it with half of the data.
-{% include "host/lib/act.sh" %}
-{% include "host/lib/query_peer.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/etcd/query_peer.sh" %}
 if [ -e "$data/restore.db" ]; then
     [ -n "$(query_peer /members)" ] || refuse "the member on this host does not respond: it may be restoring again"
     mv "$data/restore.db" "$data/restore.db.kr-$RUN" || exit 1

@@ -3,11 +3,11 @@
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 #   hash_at   the revision to hash, 0 for the newest, or `none`. If empty, two revisions are hashed: the newest, and
 #             the newest that is a multiple of 100
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/hashkv.sh" %}
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/files.sh" %}
-{% include "host/lib/fatal_log_line.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/etcd/hashkv.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/data/files.sh" %}
+{% include "host/lib/kubernetes/fatal_log_line.sh" %}
 case $hash_at in
 none) response=$(query_peer /version) ;;
 '' | 0)

@@ -4,11 +4,11 @@
 #   wal          the separate WAL directory, if any
 #   starts       the directory of the step that starts the member
 #   client_url   empty to skip the health check, because the first members to start have no quorum yet
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/hashkv.sh" %}
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/member_files.sh" %}
-{% include "host/lib/fatal_log_line.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/etcd/hashkv.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/data/member_files.sh" %}
+{% include "host/lib/kubernetes/fatal_log_line.sh" %}
 # Once the member has been started, wait here for its first response: repeated logins would cost the host more.
 deadline=0
 if [ -e "$starts" ]; then deadline=$(($(date +%s) + 5)); fi

@@ -2,8 +2,8 @@
 # values: peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member
 #   peer_url      the learner's peer URL
 #   client_url    the URL of this host's etcd, which receives the requests; MEMBER is its `member` directory
-{% include "host/lib/act.sh" %}
-{% include "host/lib/member_list.sh" %}
+{% include "host/lib/run/act.sh" %}
+{% include "host/lib/etcd/member_list.sh" %}
 promote() { # ID
     if [ -z "$etcdctl" ]; then
         gateway promote "{\"ID\":\"$1\"}"

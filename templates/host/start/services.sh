@@ -3,7 +3,7 @@
 #   revision        the restored revision: the snapshot's, plus the amount of --bump-revision if that was used
 #   RUN/witnessed   the member's first response with its HashKV at that revision. Once the API servers compact, the hash
 #                   cannot be queried any more, so a laptop that connects later reads it here.
-{% include "host/lib/hashkv.sh" %}
+{% include "host/lib/etcd/hashkv.sh" %}
 "$@" || exit 1
 
 save_response() {

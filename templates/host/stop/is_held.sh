@@ -1,6 +1,6 @@
 # Exits 0 if systemd refuses to start each of these units, because of the drop-in and the hold file that hold.sh wrote.
 # values: state run folder units...
-{% include "host/lib/unit_object.sh" %}
+{% include "host/lib/services/unit_object.sh" %}
 is_in_force() { # UNIT: succeeds if systemd has read the drop-in, and no later drop-in resets its condition.
     unit_object "$1" || return 0
     properties=$(busctl get-property $manager "$object" $manager.Unit LoadState Conditions 2>/dev/null)

@@ -6,7 +6,7 @@
 #   port      the API server's port
 # An API server that has lost its etcd, or has open watches, hangs in its graceful shutdown for up to a minute. A second
 # SIGTERM makes it exit at once (k8s.io/apiserver, pkg/server/signal.go). None of the three components has data to lose.
-{% include "host/lib/stop_processes.sh" %}
+{% include "host/lib/services/stop_processes.sh" %}
 stop_processes control_plane "$port"
 # A binary with an unusual name is found only through the container runtime, and that query may have timed out. If the
 # port is still open, query again with a timeout of 30 s. The pids only show that such a container exists:

@@ -3,10 +3,10 @@
 # values: node prefix [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 # values: [port] [private] [kubeconfig] addresses...
 #   private   a directory that holds the client's key while this script runs
-{% include "host/lib/facts.sh" %}
-{% include "host/lib/query_client.sh" %}
-{% include "host/lib/readyz.sh" %}
-{% include "host/lib/api_client.sh" %}
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
 needs_api=no
 read_key() { # KEY: sets `response` to etcd's response for that key below PREFIX.
     encoded=$(printf '%s/%s' "$prefix" "$1" | base64 | tr -d '\n')

@@ -3,7 +3,7 @@
 # values: restarts how kubelet
 #   restarts   the directory of the step that restarts the worker
 #   how        what that step restarts: `reboot` (the host), `services`, or `pods` (the services and all pods)
-{% include "host/lib/pods.sh" %}
+{% include "host/lib/kubernetes/pods.sh" %}
 start_ticks() { # PID: prints when the process started, in clock ticks since boot.
     stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
     set -- ${stat##*) } # the fields after `PID (NAME)`; the 20th is the start time

@@ -2,7 +2,7 @@
 # values: [pods] units...
 #   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
 #   units   the units, in the order in which they stop; starting the first one starts the others
-{% include "host/lib/stop_containers.sh" %}
+{% include "host/lib/services/stop_containers.sh" %}
 if [ $# -gt 1 ]; then
     for unit; do systemctl stop "$unit" || exit 1; done
 fi

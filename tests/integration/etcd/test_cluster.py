@@ -99,7 +99,7 @@ def test_all_members_report_predicted_hash(cluster: Cluster) -> None:
 
 
 def test_future_revision_is_refused(cluster: Cluster, version: str) -> None:
-    """etcd 3.4 just closes the connection; `templates/host/lib/hashkv.sh` turns that into a response."""
+    """etcd 3.4 just closes the connection; `templates/host/lib/etcd/hashkv.sh` turns that into a response."""
     future = cluster.facts.revision + 1000
     disconnects = pytest.raises(RemoteDisconnected) if version < "3.5" else contextlib.nullcontext()
     refused = pytest.raises(answers.ResponseError, match="required revision is a future revision")

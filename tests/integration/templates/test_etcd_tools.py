@@ -86,7 +86,7 @@ def changing_locks(directory: Path) -> Iterator[None]:
 
 def test_etcd_is_found_while_other_locks_come_and_go(host: FakeHost, tmp_path: Path) -> None:
     host.write_member()
-    library = Scripts({**read_templates(), "host/observe/x.sh": '{% include "host/lib/etcd_tools.sh" %}\n'})[
+    library = Scripts({**read_templates(), "host/observe/x.sh": '{% include "host/lib/etcd/etcd_tools.sh" %}\n'})[
         "observe/x.sh"
     ]
     script = f'{library}\nfor _ in $(seq 200); do etcd_pid "$1" || exit 1; done'

@@ -10,7 +10,7 @@ import pytest
 
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
-LIBRARY = (Path(__file__).parents[3] / "templates/host/lib/fatal_log_line.sh").read_text()
+LIBRARY = (Path(__file__).parents[3] / "templates/host/lib/kubernetes/fatal_log_line.sh").read_text()
 FATAL = '2026-12-18T18:43:54Z stderr F {"level":"fatal","msg":"discovery failed"}'
 FAILED = '2026-12-18T18:43:54Z stderr F E1218 18:43:54.7 1 run.go:72] "command failed" err="no such file"'
 

@@ -294,7 +294,7 @@ def test_query_waits_for_starting_api_server(client_host: FakeHost, server: Serv
 
 def test_timeout_has_same_exit_code_with_every_client(client_host: FakeHost, server: Server) -> None:
     """The safety snapshot relies on this code to avoid waiting 25 minutes for a member without quorum."""
-    script = f'{read_templates()["host/lib/fetch.sh"]}\nfetch_s=1\nfetch GET "$@"'
+    script = f'{read_templates()["host/lib/etcd/fetch.sh"]}\nfetch_s=1\nfetch GET "$@"'
     environment = {"PATH": f"{client_host.programs}:{os.environ['PATH']}", **client_host.environment}
     with socket.create_server(("127.0.0.1", 0)) as unresponsive:
         url = f"https://{NAME}:{unresponsive.getsockname()[1]}/version"

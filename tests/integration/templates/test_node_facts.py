@@ -15,7 +15,7 @@ def hung_runtimes(host: FakeHost, docker: str, *, active: bool = True) -> str:
     """Return the query's output for a docker stub that runs the given shell code."""
     host.program("systemctl", f"exit {0 if active else 3}")
     host.program("docker", docker)
-    text = (ROOT / "templates/host/lib/node_facts.sh").read_text()
+    text = (ROOT / "templates/host/lib/facts/node_facts.sh").read_text()
     environment = {"PATH": f"{host.programs}:{os.environ['PATH']}"}
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"{host.root}/sock")

@@ -21,7 +21,7 @@ SYSTEMD_RUN_STUBS = {
 @pytest.mark.parametrize("version", SYSTEMD_RUN_STUBS)
 def test_unit_starts_once_on_old_and_new_systemd(host: FakeHost, version: int) -> None:
     host.program("systemd-run", f'{SYSTEMD_RUN_STUBS[version]}\necho "$*"')
-    text = "\n".join((TEXTS["host/lib/forget.sh"], TEXTS["host.sh"], "run_in_unit orchestrator-x sh /act 'a b'"))
+    text = "\n".join((TEXTS["host/lib/run/forget.sh"], TEXTS["host.sh"], "run_in_unit orchestrator-x sh /act 'a b'"))
     environment = {"PATH": f"{host.programs}:/usr/bin:/bin"}
     result = subprocess.run([*host.shell, "-c", text], capture_output=True, text=True, env=environment, check=True)
     common = "--quiet --property=KillMode=process --unit=orchestrator-x sh /act a b\n"

@@ -18,7 +18,7 @@ from tests.unit.distros.recordings import recorded
 
 pytestmark = pytest.mark.every_shell
 
-LIBRARY = read_templates()["host/lib/is_trusted.sh"]
+LIBRARY = read_templates()["host/lib/run/is_trusted.sh"]
 MASTER = inventory().masters[0]
 
 

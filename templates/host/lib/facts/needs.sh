@@ -1,0 +1,54 @@
+{% include "host/lib/kubernetes/certificate.sh" %}
+{% include "host/lib/kubernetes/images.sh" %}
+{% include "host/lib/kubernetes/kubeconfig.sh" %}
+# needs_facts: reports what the control plane needs in order to restart, and what is missing or expires soon.
+# Each line of NEEDS is one of these:
+#   file PATH          the file must exist
+#   certificate PATH   the certificate must be valid, if it exists
+#   kubeconfig PATH    its client certificate, embedded or referenced, must be valid
+#   image NAME FULL    a container runtime must have the image under one of these names
+#   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
+needs_facts() {
+    echo "$needs" | missing_needs | fact missing_needs
+    if command -v openssl >/dev/null; then
+        echo "$needs" | needed_certificates | fact needed_certificates
+    fi
+    begin_fact kubeconfig_servers
+    echo "$needs" | while read -r kind path _; do
+        if [ "$kind" != kubeconfig ] || [ ! -r "$path" ]; then continue; fi
+        while read -r name value; do
+            if [ "$name" = server: ]; then echo "$path $value"; fi
+        done <"$path"
+    done
+    begin_fact logins
+    echo "$needs" | while read -r kind kubeconfig _; do
+        [ "$kind" = login ] || continue
+        unusable=$(why_unusable)
+        echo "$kubeconfig $unusable"
+        [ -n "$unusable" ] || break
+    done
+    end_fact
+}
+missing_needs() {
+    while read -r kind need full_name; do
+        case $kind in
+        file) [ -e "$need" ] || echo "file $need" ;;
+        image)
+            has_image "$need" "$full_name"
+            case $? in 1) echo "image $need" ;; 2) echo "unknown-image $need" ;; esac
+            ;;
+        esac
+    done
+}
+needed_certificates() {
+    while read -r kind need _; do
+        [ -r "$need" ] || continue
+        case $kind in
+        certificate) certificate "$need" <"$need" ;;
+        kubeconfig) # It may have a token instead of a certificate.
+            pem=$(kubeconfig=$need && kubeconfig_file client-certificate)
+            if [ -n "$pem" ]; then echo "$pem" | certificate "$need"; fi
+            ;;
+        esac
+    done
+}

@@ -1,0 +1,15 @@
+# run_facts STATE: reports which run has reserved the host (claim), which run keeps its units stopped (hold), and the
+# newest attempt of every run.
+run_facts() {
+    [ -d "$1" ] || return 0
+    if [ -e "$1/hold" ]; then fact hold <"$1/hold"; fi
+    for folder in "$1"/*/; do
+        folder=${folder%/}
+        if [ -e "$folder/attempt" ]; then echo "${folder##*/} $(cat "$folder/attempt")"; fi # RUN ATTEMPT
+    done | fact attempts
+    [ -e "$1/claim" ] || return 0
+    fact claim <"$1/claim"
+    # Report the seconds since the laptop's last heartbeat. If the heartbeat file is missing, that laptop has finished
+    # and there is nobody to wait for.
+    if beat=$(stat -c %Y "$1/alive" 2>/dev/null); then echo $(($(date +%s) - beat)); else echo ended; fi | fact silent_s
+}

@@ -1,0 +1,25 @@
+{% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
+# await_api SECONDS ADDRESS...: succeeds if the API server on this host is ready in time, and prints its last response.
+# If /readyz requires a login and this host has no working login, "Unauthorized" counts as ready. The final verification
+# then reports the server as not checked. Polls slowly, because a starting API server needs the CPU.
+await_api() (
+    deadline=$(($(date +%s) + $1))
+    shift
+    while :; do
+        find_api "$port" "$@"
+        if [ "$ready" = ok ] || needs_login || [ "$(date +%s)" -ge "$deadline" ]; then break; fi
+        sleep 0.7
+    done
+    if needs_login && log_in "$private"; then
+        response=$(api_request /readyz)
+        code=$?
+        case $response in
+        *'"Unauthorized"'*) ;; # A rejected login says nothing about readiness.
+        # Drop the passing checks, marked [+].
+        *) is_tls_error "$code" || ready=$(printf %s "$response" | sed '/^\[+\]/d') ;;
+        esac
+    fi
+    printf %s "$ready"
+    [ "$ready" = ok ] || is_unauthorized
+)

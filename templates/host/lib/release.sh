@@ -1,8 +1,0 @@
-# Releases this run's claim, the file that reserves the host, so that another run can use the host.
-if grep -q "\"run\":\"$RUN\"" "$STATE/claim" 2>/dev/null; then
-    mv "$STATE/claim" "$STATE/$RUN/claim.released" || exit 1
-fi
-# Clean up even if an interrupted attempt has already released the claim.
-rm -f "$STATE/$RUN/claim" "$STATE/$RUN/reserve"
-[ -e "$STATE/claim" ] || rm -f "$STATE/alive" # If another run has the claim, the heartbeat belongs to that run.
-sync "$STATE"
