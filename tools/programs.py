@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -29,6 +30,15 @@ DEBIAN_SUITES = {"3.4.23": "bookworm", "3.5.16": "trixie"}
 """The Debian release that has each version of etcd."""
 DEFAULT_ETCD = "3.5.16"
 ETCD_PROGRAMS = ("etcd", "etcdctl", "etcdutl")
+
+_LEAN_INDEXES = (
+    "Acquire::Languages=none",
+    "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false",
+    "Acquire::GzipIndexes=false",
+    "Dir::Cache::pkgcache=pkgcache.bin",
+    "Dir::Cache::srcpkgcache=",
+)
+"""Options for apt. Its indexes take longer than the packages, so only the list of packages is read, and only once."""
 
 
 class Packages(NamedTuple):
@@ -87,17 +97,20 @@ def provide(*names: str) -> list[Path]:
     return [path for name in names if (path := find(name))]
 
 
-def find_etcd() -> Path | None:
+def find_etcd(*, needs_etcdutl: bool = True) -> Path | None:
     """Return the directory of the default etcd if it is installed or was downloaded before.
 
-    The directory must have all of ETCD_PROGRAMS. This passes over etcd 3.4, which has no etcdutl.
+    etcd 3.4 has no etcdutl, so it is the last choice, and no choice for a caller that needs that tool.
     """
     on_path = [Path(directory, "etcd").resolve().parent for directory in os.get_exec_path()]
     candidates = (*on_path, debian_etcd_directory(DEFAULT_ETCD), CONDA_ETCD)
-    return next((directory for directory in candidates if _has_programs(directory, ETCD_PROGRAMS)), None)
+    usable = [directory for directory in candidates if _has_programs(directory, ETCD_PROGRAMS)]
+    if not needs_etcdutl:
+        usable += [directory for directory in candidates if _has_programs(directory, ("etcd", "etcdctl"))]
+    return next(iter(usable), None)
 
 
-def provide_etcd() -> Path:
+def provide_etcd(*, needs_etcdutl: bool = True) -> Path:
     """Return the directory of the default etcd, and download it if there is none. Raises MissingProgramError."""
     if directory := find_etcd():
         return directory
@@ -108,13 +121,15 @@ def provide_etcd() -> Path:
         reasons.append(str(error))
     try:
         with _locked("conda"):
-            _create_conda_environment(CONDA_ETCD.parent, ["etcd>=3.5"])
+            if not _has_programs(CONDA_ETCD, ("etcd",)):
+                _create_conda_environment(CONDA_ETCD.parent, ["etcd"])
+        reasons.append(f"conda-forge: its etcd {etcd_version(CONDA_ETCD)} has no etcdutl")
     except MissingProgramError as error:
         reasons.append(str(error))
-    if directory := find_etcd():
+    if directory := find_etcd(needs_etcdutl=needs_etcdutl):
         return directory
     remedy = "unpack a release of etcd 3.5 or newer, and add the directory with etcd, etcdctl and etcdutl to PATH"
-    raise _not_available("etcd 3.5 or newer", reasons, remedy)
+    raise _not_available("etcd", reasons, remedy)
 
 
 def etcd_version(directory: Path) -> str:
@@ -197,12 +212,14 @@ def _unpack(packages: Sequence[str], root: Path, sources: str = "") -> None:
 
     Without ``sources``, the packages are those of this machine's release, together with the libraries that it lacks.
     """
+    if shutil.which("apt-get") is None:
+        raise MissingProgramError("Debian: apt-get is not installed")
     with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
         lists, archives = Path(scratch, "lists"), Path(scratch, "archives")
         for directory in (lists, archives):
             (directory / "partial").mkdir(parents=True)
         options = [f"Dir::State::Lists={lists}", f"Dir::Cache={scratch}", f"Dir::Cache::Archives={archives}"]
-        options += [f"Dir::Log={scratch}", "Debug::NoLocking=1", "APT::Sandbox::User=", "Acquire::Languages=none"]
+        options += [f"Dir::Log={scratch}", "Debug::NoLocking=1", "APT::Sandbox::User=", *_LEAN_INDEXES]
         download = ["install", "--download-only", "--yes", "--no-install-recommends"]
         if sources:
             Path(scratch, "sources.list").write_text(sources)
@@ -260,7 +277,7 @@ def _create_conda_environment(prefix: Path, packages: Sequence[str]) -> None:
     shutil.rmtree(prefix, ignore_errors=True)
     channel = ["--override-channels", "--channel", "conda-forge"]
     try:
-        _run([client, "create", "--yes", "--quiet", "--prefix", str(prefix), *channel, *packages])
+        _run([client, "create", "--yes", "--prefix", str(prefix), *channel, *packages])
     except MissingProgramError as error:
         raise MissingProgramError(f"conda-forge: no {', '.join(packages)} ({error})") from error
 
@@ -268,8 +285,9 @@ def _create_conda_environment(prefix: Path, packages: Sequence[str]) -> None:
 def main() -> int:
     """Provide everything that `make test` needs."""
     try:
-        provide(*PACKAGES)
-        provide_etcd()
+        with ThreadPoolExecutor() as pool:
+            for download in (pool.submit(provide, *PACKAGES), pool.submit(provide_etcd)):
+                download.result()
     except MissingProgramError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

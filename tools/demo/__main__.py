@@ -183,7 +183,7 @@ def main() -> int:
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(directory / "cache/python"))
     try:
         _require_linux()
-        programs.provide_etcd()
+        programs.provide_etcd(needs_etcdutl=False)
         with _lock_directory(directory):
             status = _run_scenario(_scenario_argv(arguments, directory))
             _finish(directory, status, keep=arguments.keep, took_s=time.monotonic() - started_s)

@@ -156,8 +156,12 @@ def _write_cluster_files(site: Site, host: Host, ca: CertificateAuthority) -> No
             ca.issue(host_path(site, host, f"{CERTIFICATES}/{stem}"), names)
 
 
+def _etcd_binaries() -> Path:
+    return programs.find_etcd(needs_etcdutl=False) or programs.provide_etcd(needs_etcdutl=False)
+
+
 def _etcd_version() -> str:
-    return programs.etcd_version(programs.provide_etcd())
+    return programs.etcd_version(_etcd_binaries())
 
 
 def _write_images(site: Site, host: Host) -> None:
@@ -169,9 +173,10 @@ def _write_images(site: Site, host: Host) -> None:
     # so the binaries must really be in a directory of the host's own.
     etcd_directory = site.on_host(host, ETCD_DIRECTORY)
     host_path(site, host, ETCD_DIRECTORY).mkdir(mode=0o755)
-    for name in programs.ETCD_PROGRAMS:
+    binaries = _etcd_binaries()
+    for name in (name for name in programs.ETCD_PROGRAMS if (binaries / name).exists()):
         copy = host_path(site, host, f"{ETCD_DIRECTORY}/{name}")
-        shutil.copyfile(programs.provide_etcd() / name, copy)
+        shutil.copyfile(binaries / name, copy)
         copy.chmod(0o755)
         (bin_directory / name).symlink_to(f"{etcd_directory}/{name}")
     image: Mapping[str, object] = {
