@@ -1,12 +1,14 @@
 """Sample the fault injection points, and count the caught mutations in the test summary."""
 
 from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
 
 import pytest
 
-Sampler = Callable[..., Sequence[int]]
+Point = TypeVar("Point")
+Sampler = Callable[..., Sequence[Any]]
 
-THINNING = 6
+THINNING = 15
 """Keeps the simulator within `make test`'s time."""
 
 
@@ -19,7 +21,7 @@ def sample(request: pytest.FixtureRequest) -> Sampler:
     if request.config.getoption("--all-points"):
         return lambda points, *_, **__: points
 
-    def thin(points: Sequence[int], every: int, first: int, thinning: int = THINNING) -> Sequence[int]:
+    def thin(points: Sequence[Point], every: int, first: int, thinning: int = THINNING) -> Sequence[Point]:
         step = max(1, min(thinning * every, len(points)))
         return points[first % step :: step]
 

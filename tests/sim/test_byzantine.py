@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import product
+from zlib import crc32
+
 import pytest
 
+from tests.sim.baseline import baseline
 from tests.sim.byzantine_responses import ByzantineHost
 from tests.sim.byzantine_responses import FalseResponse as ResponseKind
 from tests.sim.byzantine_state import (
@@ -15,6 +20,7 @@ from tests.sim.byzantine_state import (
     forge_plan,
     forge_undone_marker,
 )
+from tests.sim.conftest import Sampler
 from tests.sim.faults import Fault, FaultKind
 from tests.sim.laptop import never_started
 from tests.sim.scenario import run_scenario
@@ -22,9 +28,10 @@ from tests.sim.scenario import run_scenario
 FORGERIES = (forge_plan, forge_claim, forge_heartbeat, forge_undone_marker)
 
 
-def crash_points() -> range:
-    """Return call numbers that are spread over all phases of a restore."""
-    return range(12, len(run_scenario(max_laptops=1).calls), 25)
+@pytest.fixture
+def crash_points(request: pytest.FixtureRequest, sample: Sampler) -> Sequence[int]:
+    """Call numbers that are spread over the phases of a restore. Each test gets a different sample."""
+    return sample(range(12, len(baseline().calls), 25), 2, crc32(request.node.name.encode()), thinning=1)
 
 
 def collateral_violations(number: int, host_name: str, lie: Forgery) -> list[str]:
@@ -38,19 +45,19 @@ def collateral_violations(number: int, host_name: str, lie: Forgery) -> list[str
 
 
 @pytest.mark.parametrize("lie", FORGERIES, ids=lambda lie: lie.__name__)
-def test_worker_cannot_influence_run(lie: Forgery) -> None:
-    for number in crash_points():
+def test_worker_cannot_influence_run(lie: Forgery, crash_points: Sequence[int]) -> None:
+    for number in crash_points:
         assert collateral_violations(number, "worker-1", lie) == []
 
 
 @pytest.mark.parametrize("lie", FORGERIES[1:], ids=lambda lie: lie.__name__)
-def test_one_master_cannot_block_a_run_by_a_claim(lie: Forgery) -> None:
-    for number in crash_points():
+def test_one_master_cannot_block_a_run_by_a_claim(lie: Forgery, crash_points: Sequence[int]) -> None:
+    for number in crash_points:
         assert collateral_violations(number, "master-2", lie) == []
 
 
-def test_master_with_forged_plan_is_named() -> None:
-    for number in crash_points():
+def test_master_with_forged_plan_is_named(crash_points: Sequence[int]) -> None:
+    for number in crash_points:
         scenario = run_scenario(
             {number: Fault(FaultKind.DONE)}, between=forge_on("master-2", forge_plan), max_laptops=2
         )
@@ -60,9 +67,9 @@ def test_master_with_forged_plan_is_named() -> None:
         assert "master-2 has" in violation
 
 
-def test_master_with_forged_attempt_is_named() -> None:
+def test_master_with_forged_attempt_is_named(crash_points: Sequence[int]) -> None:
     """The honest masters must be able to keep counting: their next attempt number must fit the digits they read."""
-    for number in crash_points():
+    for number in crash_points:
         scenario = run_scenario(
             {number: Fault(FaultKind.DONE)}, between=forge_on("master-2", forge_attempt), max_laptops=2
         )
@@ -74,9 +81,9 @@ def test_master_with_forged_attempt_is_named() -> None:
 @pytest.mark.parametrize("name", ["master-2", "worker-1"])
 @pytest.mark.parametrize("lie", ResponseKind)
 def test_byzantine_host_harms_no_other_host_and_is_named(name: str, lie: ResponseKind, sample) -> None:
-    for since in {0, *sample((4, 9, 15, 24), 1, tuple(ResponseKind).index(lie))}:
-        for times in (1, 10**6):
-            scenario = run_scenario(byzantine=ByzantineHost(name, lie, since, times), max_laptops=3)
-            assert scenario.violations == []
-            errors = [session.error for session in scenario.sessions if session.error]
-            assert all(name in error.message or never_started(error) for error in errors)
+    starts = list(product((0, 4, 9, 15, 24), (1, 10**6)))
+    for since, times in sample(starts, 5, tuple(ResponseKind).index(lie), thinning=1):
+        scenario = run_scenario(byzantine=ByzantineHost(name, lie, since, times), max_laptops=3)
+        assert scenario.violations == []
+        errors = [session.error for session in scenario.sessions if session.error]
+        assert all(name in error.message or never_started(error) for error in errors)

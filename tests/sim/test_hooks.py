@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from itertools import product
 
 import pytest
 
@@ -98,9 +99,9 @@ def test_interrupted_hook_reruns_only_if_rerunnable(place: HookPlace) -> None:
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("fault_kind", [FaultKind.LOST, FaultKind.DONE, FaultKind.DIED, FaultKind.LATE])
-def test_abort_undoes_started_hook(place: HookPlace, fault_kind: FaultKind) -> None:
+def test_abort_undoes_started_hook(place: HookPlace, fault_kind: FaultKind, sample: Sampler) -> None:
     inventory = with_hook(place)
-    for number in hook_call_numbers(place)[: -AROUND - 1]:
+    for number in sample(hook_call_numbers(place)[: -AROUND - 1], 5, CRASHES.index(fault_kind), thinning=1):
         scenario = run_undo_scenario("abort", {number: Fault(fault_kind, at=2)}, inventory=inventory)
         assert scenario.violations == [], calls(place)[number]
         assert scenario.operation == "abort"
@@ -125,9 +126,9 @@ def test_rollback_survives_any_fault(place: HookPlace, sample: Sampler) -> None:
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("lost", ["master-1", "master-2"])
-def test_master_lost_during_hook_is_left_out(place: HookPlace, lost: str) -> None:
+def test_master_lost_during_hook_is_left_out(place: HookPlace, lost: str, sample: Sampler) -> None:
     """Every other master has the same record of a hook on the laptop."""
-    for number in hook_call_numbers(place):
+    for number in sample(hook_call_numbers(place), 5, 2 * (lost == "master-2"), thinning=1):
         scenario = run_scenario(
             {number: Fault(FaultKind.DONE)}, inventory=with_hook(place), between=lambda world: world.lose(lost)
         )
@@ -135,11 +136,11 @@ def test_master_lost_during_hook_is_left_out(place: HookPlace, lost: str) -> Non
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_laptop_that_slept_through_resume_runs_no_hook(place: HookPlace) -> None:
+def test_laptop_that_slept_through_resume_runs_no_hook(place: HookPlace, sample: Sampler) -> None:
     """The laptop had recorded the hook's start on every master. While it slept, the operator confirmed that the
     hook's work is done, and the cluster came back up.
     """
-    for number, at in [(number, at) for number in hook_call_numbers(place) for at in (1, 2)]:
+    for number, at in sample(list(product(hook_call_numbers(place), (1, 2))), 5, 0, thinning=1):
         session, scenario = sleep_through(number, with_hook(place), at=at, for_s=400)
         assert scenario.violations == [], calls(place)[number]
         assert type(session.error).__name__ == "LockedError", calls(place)[number]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import cache
+from itertools import product
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from tests.sim.cluster import INVENTORY
+from tests.sim.conftest import Sampler
 from tests.sim.faults import Fault, FaultKind, Faults
 from tests.sim.host import STATE, VendorBehaviour
 from tests.sim.host_scripts import now_s
@@ -40,9 +42,11 @@ def calls_at(*step_names: str) -> list[int]:
 
 
 @pytest.mark.parametrize("fault", LATE_FAULTS.values(), ids=LATE_FAULTS)
-def test_a_quorum_serves_without_a_late_master(fault: Fault) -> None:
+def test_a_quorum_serves_without_a_late_master(fault: Fault, sample: Sampler) -> None:
     """Whatever the late master was doing, the run stays open until the next laptop has started that master."""
-    for number in calls_at("start.lift", "start.services"):
+    for number in sample(
+        calls_at("start.lift", "start.services"), 3, list(LATE_FAULTS.values()).index(fault), thinning=1
+    ):
         late, serving = baseline().calls[number].host, list[set[str]]()
 
         def record_serving(world: World, serving: list[set[str]] = serving) -> None:
@@ -129,23 +133,22 @@ def test_resume_late_continues_without_late_master() -> None:
 BEFORE_THE_START = ("stop.unit.kublr", "stop.processes", "down.last", "down.unit.docker", "keep.aside", "commit.place")
 
 
-@pytest.mark.parametrize("fault", LATE_FAULTS.values(), ids=LATE_FAULTS)
-@pytest.mark.parametrize("step", BEFORE_THE_START)
-def test_a_quorum_serves_without_a_master_that_is_late_before_the_start(step: str, fault: Fault) -> None:
-    number = calls_at(step)[0]
-    scenario, serving = serving_after({number: fault})
-    assert serving == {"master-1", "master-2", "master-3"} - {baseline().calls[number].host}
-    assert scenario.leftovers == baseline().leftovers
+def test_a_quorum_serves_without_a_master_that_is_late_before_the_start(sample: Sampler) -> None:
+    for step, fault in sample(list(product(BEFORE_THE_START, LATE_FAULTS.values())), 2, 0, thinning=1):
+        number = calls_at(step)[0]
+        scenario, serving = serving_after({number: fault})
+        assert serving == {"master-1", "master-2", "master-3"} - {baseline().calls[number].host}, (step, fault)
+        assert scenario.leftovers == baseline().leftovers, (step, fault)
 
 
-@pytest.mark.parametrize("fault", [GONE, Fault(FaultKind.DIED, at=2)], ids=["gone", "died"])
-@pytest.mark.parametrize("step", BEFORE_THE_START)
-def test_a_master_that_is_late_before_the_start_is_rolled_back(step: str, fault: Fault) -> None:
+def test_a_master_that_is_late_before_the_start_is_rolled_back(sample: Sampler) -> None:
     """The fault that kills the action also crashes the laptop. The next laptop continues with `--late`."""
-    number = calls_at(step)[0]
-    late = frozenset((baseline().calls[number].host,))
-    scenario = run_undo_scenario("rollback", {number: fault}, vendor=MANUAL, inventory=POLICY, wait_s=700.0, late=late)
-    assert (scenario.operation, scenario.violations) == ("rollback", [])
+    for step, fault in sample(list(product(BEFORE_THE_START, (GONE, Fault(FaultKind.DIED, at=2)))), 3, 2, thinning=1):
+        number = calls_at(step)[0]
+        late = frozenset((baseline().calls[number].host,))
+        faults = {number: fault}
+        scenario = run_undo_scenario("rollback", faults, vendor=MANUAL, inventory=POLICY, wait_s=700.0, late=late)
+        assert (scenario.operation, scenario.violations) == ("rollback", []), (step, fault)
 
 
 def test_a_run_with_a_late_master_can_be_aborted_before_the_start() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import cache
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -69,10 +70,9 @@ def test_restore_survives_any_fault_of_a_host(fault: Fault, sample: Sampler) -> 
         assert scenario.violations == [], baseline().calls[number]
 
 
-@pytest.mark.parametrize("fault_kind", CRASHES)
-def test_restore_interrupted_at_any_call_can_be_undone(fault_kind: FaultKind, sample: Sampler) -> None:
+def test_restore_interrupted_at_any_call_can_be_undone(sample: Sampler) -> None:
     undo_counts = Counter[str]()
-    for number in sample(changing_calls(), 2, CRASHES.index(fault_kind), thinning=1):
+    for number, fault_kind in sample(list(product(changing_calls(), CRASHES)), 11, 0, thinning=1):
         scenario = run_undo_scenario("abort", {number: Fault(fault_kind, at=2, after_s=3)}, vendor=MANUAL)
         assert scenario.violations == [], baseline().calls[number]
         undo_counts[scenario.operation] += 1
@@ -104,17 +104,17 @@ def restored_from(masters: int, left: int, *faults: Faults, returns_s: float | N
 
 
 @pytest.mark.parametrize("masters", range(2, MAX_MASTERS + 1))
-def test_any_number_of_surviving_masters_forms_a_cluster(masters: int) -> None:
-    for left in range(1, masters):
+def test_any_number_of_surviving_masters_forms_a_cluster(masters: int, sample: Sampler) -> None:
+    for left in sample(range(1, masters), 3, masters, thinning=1):
         scenario = restored_from(masters, left)
         assert (scenario.violations, scenario.errors) == ([], [""]), left
 
 
 @pytest.mark.parametrize(("masters", "left"), [(3, 1), (5, 2), (7, 1)])
-def test_a_lost_master_that_comes_back_changes_nothing(masters: int, left: int) -> None:
+def test_a_lost_master_that_comes_back_changes_nothing(masters: int, left: int, sample: Sampler) -> None:
     """The lost master starts on its old disk at any moment, with or without a laptop crash."""
     calls = [number for number, call in enumerate(restored_from(masters, left).calls) if call.verb == "act"]
-    for number, returns_s in enumerate(range(0, 90, 6)):
+    for number, returns_s in sample(list(enumerate(range(0, 90, 6))), 5, masters, thinning=1):
         died = {calls[number * len(calls) // 15]: Fault(FaultKind.DONE)} if number % 2 else {}
         scenario = restored_from(masters, left, died, returns_s=float(returns_s))
         assert scenario.violations == [], (returns_s, died)

@@ -22,6 +22,7 @@ def first_violation(mutation: Mutation) -> str:
     return ""
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ALL)
 def test_mutation_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     mutation = ALL[name]

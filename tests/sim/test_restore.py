@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
 from orchestrator.core.inventory.declared import Restart, Volumes
@@ -196,10 +198,10 @@ def test_restore_ignored_by_vendor_is_unproven() -> None:
     assert "it ignored the restore" in str(scenario.sessions[0].error)
 
 
-def test_run_resumed_after_compaction_completes() -> None:
+def test_run_resumed_after_compaction_completes(sample: Sampler) -> None:
     """After the API servers compact, no member can hash the snapshot's revision, so the recorded hash is used."""
     first = next(number for number, call in enumerate(baseline().calls) if call.name == "start.lift")
-    for number in [number for number in changing_calls() if number >= first]:
+    for number in sample([number for number in changing_calls() if number >= first], 5, 0, thinning=1):
         assert_baseline_state(run_scenario({number: Fault(FaultKind.DONE)}, wait_s=LATER_S, max_laptops=3))
 
 
@@ -234,27 +236,27 @@ def test_no_master_starts_after_a_restore_db_changed_in_the_pause() -> None:
     assert [violation for violation in scenario.violations if "never finishes" not in violation] == []
 
 
-def test_damaged_staged_snapshot_is_copied_again() -> None:
+def test_damaged_staged_snapshot_is_copied_again(sample: Sampler) -> None:
     """The damage occurs between stage and commit, or during commit. The next laptop completes without a retry."""
 
     def damage(world: World) -> None:
         world.masters[1].disk.write(f"{STATE}/{RUN}/snapshot.db", b"damaged")
 
     commits = [number for number, call in enumerate(baseline().calls) if call.name.startswith("commit.")]
-    for number in [number for number in changing_calls() if number <= max(commits)][-12:]:
-        for fault_kind in (FaultKind.LOST, FaultKind.DONE):
-            scenario = run_scenario({number: Fault(fault_kind)}, between=damage, max_laptops=2)
-            assert scenario.violations == [], (baseline().calls[number], scenario.errors)
+    calls = [number for number in changing_calls() if number <= max(commits)][-12:]
+    for number, fault_kind in sample(list(product(calls, (FaultKind.LOST, FaultKind.DONE))), 5, 0, thinning=1):
+        scenario = run_scenario({number: Fault(fault_kind)}, between=damage, max_laptops=2)
+        assert scenario.violations == [], (baseline().calls[number], scenario.errors)
 
 
 # --- a master that is lost --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("lost", ["master-1", "master-2", "master-3"])
-def test_a_master_that_is_lost_at_any_moment_is_left_out(lost: str) -> None:
+def test_a_master_that_is_lost_at_any_moment_is_left_out(lost: str, sample: Sampler) -> None:
     """The laptop crashes at the same moment. The second resumes without the master and crashes; the third finishes."""
     first = next(number for number, call in enumerate(baseline().calls) if call.name == "stop.hold")
-    for number in [number for number in changing_calls() if number >= first][:: 2 if lost == "master-2" else 5]:
+    for number in sample([number for number in changing_calls() if number >= first], 1, 5 * int(lost[-1])):
         scenario = run_scenario(
             {number: Fault(FaultKind.DONE)},
             {20: Fault(FaultKind.DONE)},
@@ -290,10 +292,10 @@ def test_resume_waits_until_heartbeat_of_crashed_laptop_expires(after_s: float) 
     assert_baseline_state(scenario)
 
 
-def test_laptop_that_slept_through_resume_is_fenced() -> None:
+def test_laptop_that_slept_through_resume_is_fenced(sample: Sampler) -> None:
     """The laptop detects the takeover at its next action, or at a barrier, which does not open for it."""
     first, last = 9, len(baseline().calls) - 6  # from the first claim to the first release
-    for number in range(first, last, 3):
+    for number in sample(range(first, last), 1, 0):
         session, scenario = sleep_through(number)
         assert scenario.violations == []
         assert type(session.error).__name__ == "LockedError", baseline().calls[number]

@@ -75,23 +75,25 @@ def assert_undone(kind: UndoKind, what: str, number: int, fault: Fault) -> None:
     assert (scenario.operation, scenario.violations) == (kind, []), undo_calls(kind, what)[number]
 
 
-@pytest.mark.parametrize("fault_kind", CRASHES)
-def test_restore_interrupted_at_any_call_can_be_undone(fault_kind: FaultKind, sample: Sampler) -> None:
+def test_restore_interrupted_at_any_call_can_be_undone(sample: Sampler) -> None:
     """Abort before the first start, roll back after it. Before the first claim there is nothing to undo."""
     undo_counts = Counter[str]()
-    calls = [
-        n for n, call in enumerate(restore_calls()) if fault_kind is FaultKind.LOST or call.verb not in ("look", "read")
+    crashes = [
+        (number, fault_kind)
+        for number, call in enumerate(restore_calls())
+        for fault_kind in CRASHES
+        if fault_kind is FaultKind.LOST or call.verb not in ("look", "read")
     ]
-    for number in sample(calls, 3, CRASHES.index(fault_kind), thinning=1):
+    for number, fault_kind in sample(crashes, 17, 0, thinning=1):
         scenario = run_undo_scenario("abort", {number: Fault(fault_kind, at=2, after_s=3)})
         assert scenario.violations == [], restore_calls()[number]
         undo_counts[scenario.operation] += 1
     assert min(undo_counts["abort"], undo_counts["rollback"]) > 5
 
 
-def test_laptop_that_slept_through_abort_is_fenced() -> None:
+def test_laptop_that_slept_through_abort_is_fenced(sample: Sampler) -> None:
     acts = [n for n, call in enumerate(restore_calls()) if call.name.startswith(("stop.", "keep.", "commit."))]
-    for number in acts[::2]:
+    for number in sample(acts, 5, 0, thinning=1):
         error, scenario = sleep_through_abort(number)
         assert scenario.violations == [], restore_calls()[number]
         assert error == "LockedError", restore_calls()[number]
