@@ -6,18 +6,18 @@ from zlib import crc32
 import pytest
 
 from tests.integration.templates.host import SHELLS
-from tests.support.snapshots import VERSIONS
+from tests.support.snapshots import INSTALLED_VERSION, VERSIONS
 
-ROOT_FIXTURES = {"small_disk", "swift"}
+OTHER_VERSIONS = set(VERSIONS) - {INSTALLED_VERSION}
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by these marks
 def pytest_collection_modifyitems(config, items):
     for item in items:
         values = {value for value in parameters(item).values() if isinstance(value, str)}
-        if VERSIONS[-1] in values:
-            item.add_marker("soak")
-        elif values & {*VERSIONS, "s3"} or ROOT_FIXTURES & set(item.fixturenames):
+        if values & {*OTHER_VERSIONS, "s3"} or "swift" in item.fixturenames:
+            item.add_marker("full")
+        elif "small_disk" in item.fixturenames:  # mounting it needs root
             item.add_marker("e2e")
     if not config.getoption("--every-shell"):
         chosen = dict.fromkeys(with_one_shell(items))

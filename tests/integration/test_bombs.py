@@ -61,6 +61,7 @@ def test_full_page_and_short_last_page_are_accepted() -> None:
     check_page_size(KeyPage((KEY,), 1, None, 1), KEYS_PER_PAGE)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", BOMBS)
 def test_heaviest_response_needs_less_than_150_mb(name: str) -> None:
     peak_bytes = int(subprocess.check_output([sys.executable, "-m", "tests.integration.bombs", name]))

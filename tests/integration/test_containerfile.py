@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 
 import pytest
@@ -24,8 +23,7 @@ def test_image_runs_as_unprivileged_user() -> None:
 @pytest.mark.parametrize("command", RUNS)
 def test_every_run_instruction_is_valid_shell(command: str) -> None:
     subprocess.run(("sh", "-n"), input=command, text=True, check=True)
-    if shutil.which("shellcheck"):
-        subprocess.run(("shellcheck", "--shell=sh", "-"), input=f"{command}\n", text=True, check=True)
+    subprocess.run(("shellcheck", "--shell=sh", "-"), input=f"{command}\n", text=True, check=True)
 
 
 def test_copied_paths_are_in_build_context() -> None:

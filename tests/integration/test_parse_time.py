@@ -15,6 +15,7 @@ CPU_LIMIT_S = 10.0
 """The limit for 50,000 characters. A linear parser needs milliseconds; a quadratic one needs minutes."""
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", PARSERS)
 def test_long_input_is_parsed_quickly(name: str) -> None:
     for word in HOSTILE_STRINGS:

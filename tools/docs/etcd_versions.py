@@ -15,8 +15,9 @@ NEWEST_PATCH = 99
 HEAD = f"""\
 # Which etcd, which tool, which snapshot
 
-`make docs-reference` generates this page from the checks' rules. Do not edit it by hand. A test
-verifies the rules with real binaries in every combination ({", ".join(VERSIONS)}).
+`make docs-reference` generates this page from the checks' rules. Do not edit it by hand. `make e2e-full`
+verifies the rules with real binaries ({", ".join(VERSIONS)}): every tool with every etcd,
+every snapshot with each older etcd, and every downgrade.
 
 `orchestrator check` reads the versions of etcd and of its tools on every master. It blocks unsupported
 combinations before anything changes.

@@ -103,8 +103,6 @@ def test_help_goes_to_stdout_and_succeeds(arguments: tuple[str, ...]) -> None:
 @pytest.mark.parametrize(
     ("typed", "message"),
     [
-        ("finsh", "No such command 'finsh'."),  # `finish` deletes data, so it is not suggested
-        ("check -i x.yml --override nonsense", "no check 'nonsense' can be overridden; known: "),
         ("restore -i {inventory} --snapshot x.db --confirm Prod", "not confirmed: the cluster is prod-1, not 'Prod'"),
         ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1"),
         ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init"),

@@ -53,6 +53,7 @@ def scheduler(fleet: Path, tmp_path: Path) -> Iterator[Scheduler]:
 
 
 @pytest.mark.parametrize(("action", "words"), [("verify", ()), ("rehearse", ("--etcd", snapshots.BINARIES))])
+@pytest.mark.full
 def test_lost_worker_loses_no_cluster(
     action: str, words: tuple[str | Path, ...], fleet: Path, scheduler: Scheduler, tmp_path: Path
 ) -> None:
@@ -68,6 +69,7 @@ def test_lost_worker_loses_no_cluster(
     wait_until(lambda: leftover_files(tmp_path / "home") == [])
 
 
+@pytest.mark.full
 def test_zone_chooses_the_worker(fleet: Path, tmp_path: Path) -> None:
     directory = tmp_path / "fleet"
     shutil.copytree(fleet.parent, directory, copy_function=os.link)

@@ -3,12 +3,10 @@
 import gzip
 import hashlib
 import json
-import os
 import re
 import shlex
 import stat
 import subprocess
-import sys
 from pathlib import Path
 
 import jsonschema
@@ -18,6 +16,7 @@ from orchestrator.adapters.replay import segments
 from orchestrator.adapters.stores.age import encrypt_bytes, read_recipients
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.etcd.wal import WalError
+from tests.integration.cli.command import run_forked
 from tests.support.age_keys import make_age_key
 from tests.support.wal import (
     BASE_INDEX,
@@ -54,10 +53,8 @@ def _files(tmp_path, monkeypatch):
 
 def run(line, code=0):
     """Run a command line without any etcd on the PATH, two hours east of UTC."""
-    argv = [sys.executable, "-m", "orchestrator", *shlex.split(line)]
-    environment = os.environ | {"TZ": "EET-2", "PATH": "", "COLUMNS": "200"}
-    result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60, env=environment)
-    assert result.returncode == code, result.stderr
+    result = run_forked(shlex.split(line), TZ="EET-2", PATH="", COLUMNS="200")
+    assert result.code == code, result.err
     return result
 
 
@@ -67,22 +64,22 @@ def printed_command(label, text):
 
 
 def document(line):
-    printed = json.loads(run(f"{line} --json").stdout)
-    jsonschema.validate(printed, json.loads(run(f"schema {printed['kind']}").stdout))
+    printed = json.loads(run(f"{line} --json").out)
+    jsonschema.validate(printed, json.loads(run(f"schema {printed['kind']}").out))
     return printed
 
 
 def test_changes_lists_a_namespaces_deletion_with_a_point_that_undoes_it():
-    out = run("changes --wal 'etcd data'").stdout
+    out = run("changes --wal 'etcd data'").out
     assert re.search(r"11 +2030-01-31T14:02:00Z +deleted +namespaces shop, with 2 objects", out)
     assert "2030-01-31T14:00:00Z to 2030-01-31T14:03:02Z; revision 5 to 16" in out
     assert "kube-scheduler" not in out
     undo = printed_command("to undo", out)
     assert undo == "recover --wal 'etcd data' -n shop --at before:namespace/shop"
     listing = run(undo.replace("recover", "snapshot ls base.db configmaps"))
-    assert "old" in listing.stdout
-    assert "prices" in listing.stdout
-    assert "revision 10, about 2030-01-31T14:02:00Z" in listing.stderr
+    assert "old" in listing.out
+    assert "prices" in listing.out
+    assert "revision 10, about 2030-01-31T14:02:00Z" in listing.err
 
 
 def test_changes_as_json():
@@ -93,21 +90,21 @@ def test_changes_as_json():
 @pytest.mark.parametrize(("entries", "has_gap"), [(ENTRIES[10:], False), (ENTRIES[:14] + ENTRIES[15:], True)])
 def test_changes_notes_a_hole_but_not_a_member_that_joined_late(entries, has_gap):
     write_files("other", wal_files(committed(entries)))
-    printed = json.loads(run("changes --wal other --deleted --json").stdout)
+    printed = json.loads(run("changes --wal other --deleted --json").out)
     assert [change["name"] for change in printed["changes"]] == ["shop"]
     assert ["it has a gap" in note for note in printed["notes"]] == [True] * has_gap
 
 
 def test_replay_to_a_local_time_writes_a_private_snapshot():
     result = run(f"{REPLAY} --wal 'etcd data' --at '2030-01-31 16:01:59'")
-    assert "2030-01-31 16:01:59 EET (2030-01-31T14:01:59Z)" in result.stdout
-    assert "no real etcd has confirmed" in result.stderr
+    assert "2030-01-31 16:01:59 EET (2030-01-31T14:01:59Z)" in result.out
+    assert "no real etcd has confirmed" in result.err
     assert stat.S_IMODE(Path("out.db").stat().st_mode) == 0o600
-    assert "content: cheap" in run("snapshot get out.db cm/prices -n shop").stdout
+    assert "content: cheap" in run("snapshot get out.db cm/prices -n shop").out
 
 
 def test_get_before_a_deletion():
-    assert "content: expensive" in run("snapshot get base.db cm/prices -n shop --wal wal --at before:cm/prices").stdout
+    assert "content: expensive" in run("snapshot get base.db cm/prices -n shop --wal wal --at before:cm/prices").out
 
 
 def test_compressed_and_encrypted_segments():
@@ -115,11 +112,11 @@ def test_compressed_and_encrypted_segments():
     (first, first_content), (second, second_content) = FILES.items()
     write_files("backups/wal/m1", {f"{first}.gz": gzip.compress(first_content)})
     encrypt_bytes(gzip.compress(second_content), Path(f"backups/wal/m1/{second}.gz.age"), read_recipients([recipient]))
-    assert "--identity FILE" in run(f"{REPLAY} --wal backups --at end", USAGE).stderr
+    assert "--identity FILE" in run(f"{REPLAY} --wal backups --at end", USAGE).err
     replay = document(f"{REPLAY} --wal backups --at end --identity {identity}")["replay"]
     assert (replay["revision"], open_snapshot(Path("out.db")).facts.revision) == (16, 16)
     assert replay["end_note"].startswith("the archive ends here")
-    assert "--identity key" in printed_command("to undo", run("changes --wal backups --identity key").stdout)
+    assert "--identity key" in printed_command("to undo", run("changes --wal backups --identity key").out)
 
 
 def test_damaged_or_oversized_segment_is_a_wal_error(monkeypatch):
@@ -136,7 +133,7 @@ def test_damaged_or_oversized_segment_is_a_wal_error(monkeypatch):
 
 def test_existing_target_is_kept():
     Path("out.db").write_text("precious")
-    assert "already exists" in run(f"{REPLAY} --wal wal --at end", USAGE).stderr
+    assert "already exists" in run(f"{REPLAY} --wal wal --at end", USAGE).err
     assert Path("out.db").read_text() == "precious"
 
 
@@ -145,7 +142,7 @@ def test_existing_target_is_kept():
     [("teatime", USAGE, "invalid point"), ("before:ns/other", REFUSED, "no deletion matches")],
 )
 def test_bad_point(point, code, message):
-    assert message in run(f"{REPLAY} --wal wal --at {point}", code).stderr
+    assert message in run(f"{REPLAY} --wal wal --at {point}", code).err
     assert not list(Path().glob("out.db*"))
 
 
@@ -157,20 +154,20 @@ def test_refusal_prints_a_command_for_the_nearest_point(options, nearest):
     write_files("damaged", {name: content.replace(b"expensive", b"Expensive") for name, content in FILES.items()})
     refused = run(f"{REPLAY} {options}", REFUSED)
     assert not list(Path().glob("out.db*"))
-    run(printed_command("next:", refused.stderr))
+    run(printed_command("next:", refused.err))
     assert open_snapshot(Path("out.db")).facts.revision == nearest
 
 
 def test_wal_without_at_prints_a_command_that_works():
     refused = run("snapshot ls base.db namespaces --wal wal", USAGE)
-    names = run(printed_command("next:", refused.stderr)).stdout
+    names = run(printed_command("next:", refused.err)).out
     assert "kube-system" in names
     assert "shop" not in names
 
 
 def test_directory_without_segments_prints_a_command_that_works():
     Path("no wal").mkdir()
-    (line,) = re.findall(r"^next: (.*)$", run("changes --wal 'no wal'", USAGE).stderr, re.MULTILINE)
+    (line,) = re.findall(r"^next: (.*)$", run("changes --wal 'no wal'", USAGE).err, re.MULTILINE)
     subprocess.run(shlex.split(line), check=True, capture_output=True)
 
 
@@ -178,12 +175,12 @@ def test_wal_of_a_restored_cluster_with_the_same_ids_gives_way_to_the_old_one():
     foreign = [put(b"/foreign", b"write"), kubernetes_write(b"/registry/leases/a/b", b"k8s\0", 500)]
     write_files("restored", wal_files(committed(numbered([b""] * BASE_INDEX + foreign + [b""] * 50, 1))))
     base_revision = open_snapshot(Path("base.db")).facts.revision
-    assert printed_command("next:", run(f"{REPLAY} --wal restored --at end", REFUSED).stderr).endswith(
+    assert printed_command("next:", run(f"{REPLAY} --wal restored --at end", REFUSED).err).endswith(
         f"--at {base_revision}"
     )
     result = run(f"{REPLAY} --wal restored --wal wal --at end --json")
-    assert "restored/" in result.stderr, "the longer WAL is tried first"
-    assert json.loads(result.stdout)["replay"]["revision"] == 16
+    assert "restored/" in result.err, "the longer WAL is tried first"
+    assert json.loads(result.out)["replay"]["revision"] == 16
     assert b"/foreign" not in Path("out.db").read_bytes()
 
 

@@ -6,24 +6,17 @@ names (`test_before_login.py`). Commands that need a cluster run against the dem
 
 from __future__ import annotations
 
-import bz2
 import gzip
-import io
-import lzma
 import os
 import re
 import subprocess
 import sys
-import tarfile
-import zipfile
 from dataclasses import dataclass
-from itertools import cycle
 from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.zstandard import zstd
-from tests.unit.cli.typed import commands, needed
+from tests.unit.cli.typed import needed
 from tools.docs.markdown import ROOT
 
 SNAPSHOT = (ROOT / "tests/fuzz/corpus/kubernetes.db").read_bytes()
@@ -52,18 +45,11 @@ class CommandResult:
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A directory with an inventory and the same backup in every common format."""
+    """A directory with an inventory and a backup that is plain, compressed and encrypted."""
     root = tmp_path_factory.mktemp("evening")
     (root / "orchestrator.yml").write_text(INVENTORY)
     (root / "a.db").write_bytes(SNAPSHOT)
-    for suffix, codec in {"gz": gzip, "bz2": bz2, "xz": lzma, "zst": zstd}.items():
-        (root / f"a.db.{suffix}").write_bytes(codec.compress(SNAPSHOT))
-    with zipfile.ZipFile(root / "a.zip", "w") as archive:
-        archive.writestr("a.db", SNAPSHOT)
-    with tarfile.open(root / "a.tar.gz", "w:gz") as tar:
-        entry = tarfile.TarInfo("backup/a.db")
-        entry.size = len(SNAPSHOT)
-        tar.addfile(entry, io.BytesIO(SNAPSHOT))
+    (root / "a.db.gz").write_bytes(gzip.compress(SNAPSHOT))
     (root / "a.db.gpg").write_bytes(b"\x85\x01\x0c" + bytes(100))
     return root
 
@@ -85,9 +71,9 @@ def run_in_bash(line: str, directory: Path, **variables: str) -> CommandResult:
     return CommandResult(process.returncode, process.stdout, process.stderr)
 
 
-@pytest.mark.parametrize("file", ["a.db", "a.db.gz", "a.db.bz2", "a.db.xz", "a.db.zst", "a.zip", "a.tar.gz"])
-def test_compressed_backup_is_verified(file: str, directory: Path) -> None:
-    result = run_in_bash(f"orchestrator snapshot verify {file}", directory)
+def test_compressed_backup_is_verified(directory: Path) -> None:
+    """`adapters/stores/test_compressed_snapshots.py` has every format."""
+    result = run_in_bash("orchestrator snapshot verify a.db.gz", directory)
     assert (result.code, result.out.splitlines()[0].split()) == (0, ["result", "intact"]), result
 
 
@@ -123,7 +109,6 @@ def test_backup_from_pipe_is_verified(line: str, directory: Path) -> None:
             "Invalid value for '--override': no check 'nonsense' can be overridden; known: ",
             "orchestrator restore --help",
         ),
-        ("restore --snapshot a.db --confirm Prod-1", 5, "not confirmed: the cluster is prod-1, not 'Prod-1'", ""),
     ],
 )
 def test_usage_error_is_reported_in_two_lines(
@@ -134,11 +119,10 @@ def test_usage_error_is_reported_in_two_lines(
     assert result.line("error").startswith(error), result
 
 
-@pytest.mark.parametrize(
-    ("path", "ending"), [(" ".join(path), end) for (path, _), end in zip(commands(), cycle(REDIRECTIONS))]
-)
+@pytest.mark.parametrize("ending", REDIRECTIONS)
+@pytest.mark.parametrize("path", ["restore", "snapshot verify"])
 def test_closed_pipe_or_stream_does_not_change_exit_code(path: str, ending: str, directory: Path) -> None:
-    """Every command is made to fail. The commands alternate between the redirections."""
+    """All commands share their streams and their exit. `test_json_errors.py` makes each of them fail."""
     line = " ".join(["orchestrator", path, *needed(path.split(), "missing"), "--json"])
     result = run_in_bash(f"{line} {ending}", directory)
     assert (result.code, "Traceback" in result.err) == (64, False), result

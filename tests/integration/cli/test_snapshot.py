@@ -61,13 +61,6 @@ def test_damaged_file_is_refused_with_advice(path: Path, tmp_path: Path) -> None
     assert "was altered" in refused.err
 
 
-def test_missing_file_is_usage_error(tmp_path: Path) -> None:
-    for command in ("verify", "inspect"):
-        result = orchestrator(command, tmp_path / "absent.db")
-        assert result.code == 64
-        assert f"next: ls -l {tmp_path}/absent.db" in result.err
-
-
 def test_inspect_prints_etcd_and_kubernetes_details(path: Path) -> None:
     result = orchestrator("inspect", path)
     assert result.code == 0

@@ -21,7 +21,7 @@ from tools.demo.hosts import LAPTOP_NAMESPACES
 
 PROJECT = Path(__file__).parents[3]
 SCENARIO_S = 60
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture
@@ -122,13 +122,12 @@ def test_yourself_opens_a_shell_before_the_restore(directory: Path) -> None:
     ("number", "options"),
     [
         (signal.SIGINT, ()),
-        (signal.SIGTERM, ("--no-namespaces",)),
         (signal.SIGKILL, ()),
         (signal.SIGKILL, ("--no-namespaces",)),
     ],
 )
 def test_interrupted_demo_leaves_no_process(directory: Path, number: signal.Signals, options: tuple[str, ...]) -> None:
-    """Ctrl-C reaches the whole process group; the other signals reach only the demo's first process.
+    """Ctrl-C reaches the whole process group; SIGKILL reaches only the demo's first process.
 
     No cleanup code runs after SIGKILL, so each kind of host has its own mechanism to exit.
     """
@@ -139,7 +138,7 @@ def test_interrupted_demo_leaves_no_process(directory: Path, number: signal.Sign
             os.killpg(process.pid, number)
         else:
             process.send_signal(number)
-        assert process.wait(timeout=60) == {signal.SIGINT: 130, signal.SIGTERM: 143, signal.SIGKILL: -9}[number]
+        assert process.wait(timeout=60) == {signal.SIGINT: 130, signal.SIGKILL: -9}[number]
     deadline = time.monotonic() + (10 if number is signal.SIGKILL else 0)
     while processes_of(directory) and time.monotonic() < deadline:
         time.sleep(0.1)

@@ -11,6 +11,7 @@ from orchestrator.etcd.keyspace import NEVER_COMPACTED
 from orchestrator.etcd.members import parse_hash_kv
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts, read_snapshot
 from orchestrator.etcd.verify import verify
+from orchestrator.etcd.versions import split_version
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools, call, compact, delete, put
 
@@ -20,7 +21,7 @@ BUMP = 1_000_000_000
 @pytest.fixture(scope="module")
 def bump_tools(version: str) -> Tools:
     """Binaries that can bump the revision: this version's if they can, otherwise the oldest that can."""
-    return snapshots.tools_of(max(version, "3.5.16"))
+    return snapshots.tools_of(version if split_version(version) >= (3, 5, 10) else "3.5.16")
 
 
 @dataclass(frozen=True)
@@ -101,7 +102,6 @@ def test_leases_users_and_roles_are_counted(sample: Sample) -> None:
     assert not details.auth_enabled
 
 
-@pytest.mark.e2e
 def test_bumped_hash_equals_restored_member_response(sample: Sample, bump_tools: Tools, tmp_path: Path) -> None:
     (member,) = snapshots.members("bumped")
     flags = (f"--bump-revision={BUMP}", "--mark-compacted")

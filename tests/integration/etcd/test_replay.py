@@ -18,7 +18,7 @@ from orchestrator.etcd.versions import split_version
 from orchestrator.etcd.wal_reader import WalReader, read_owner
 from tests.integration.cli.command import orchestrator
 from tests.support import snapshots
-from tests.support.snapshots import INSTALLED_VERSION, VERSIONS, tools_of
+from tests.support.snapshots import EVERY_VERSION, tools_of
 from tests.support.wal import (
     MemoryScratch,
     commit_record,
@@ -53,9 +53,7 @@ class Crashed:
         return path.read_bytes().rstrip(b"\0") + bytes(16)
 
 
-@pytest.fixture(
-    scope="module", params=[INSTALLED_VERSION, *(pytest.param(version, marks=pytest.mark.e2e) for version in VERSIONS)]
-)
+@pytest.fixture(scope="module", params=EVERY_VERSION)
 def crashed(request, tmp_path_factory):
     tools, directory = tools_of(request.param), tmp_path_factory.mktemp("crashed")
     (member,) = snapshots.members("first")

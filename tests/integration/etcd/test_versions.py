@@ -1,11 +1,11 @@
-"""The version compatibility rules match real etcd for every combination of snapshot, restore tool and server."""
+"""The version compatibility rules match real etcd."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
 from functools import cache
-from itertools import product
+from itertools import combinations, product
 from pathlib import Path
 
 import pytest
@@ -18,10 +18,11 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support import snapshots
 from tests.support.snapshots import VERSIONS, EtcdExitedError, Member, put, request, tools_of
 
-pytestmark = pytest.mark.soak
-
 TOKEN = "versions"
 DOWNGRADES = {"3.5.16": "3.4.0", "3.6.16": "3.5.0", "3.7.3": "3.6.0"}
+EVERY_TOOL = [(VERSIONS[0], tool, server) for tool, server in product(VERSIONS, repeat=2)]
+NEWER_SNAPSHOTS = [(written, server, server) for server, written in combinations(VERSIONS, 2)]
+"""One rule relates the tool to the server and another the snapshot to the server, so pairs of versions suffice."""
 
 
 @pytest.mark.parametrize(
@@ -112,7 +113,8 @@ def observed_failure(snapshot: Path, facts: SnapshotFacts, directory: Path, tool
         return "it does not start"
 
 
-@pytest.mark.parametrize(("written", "tool", "server"), list(product(VERSIONS, repeat=3)))
+@pytest.mark.full
+@pytest.mark.parametrize(("written", "tool", "server"), [*EVERY_TOOL, *NEWER_SNAPSHOTS])
 def test_rules_match_real_etcd(saved: SnapshotCache, tmp_path: Path, written: str, tool: str, server: str) -> None:
     snapshot = saved.of(written)
     facts = open_snapshot(snapshot).facts
@@ -121,6 +123,7 @@ def test_rules_match_real_etcd(saved: SnapshotCache, tmp_path: Path, written: st
     )
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("written", "server"), list(product(DOWNGRADES, VERSIONS)))
 def test_rules_match_real_etcd_during_downgrade(
     saved: SnapshotCache, tmp_path: Path, written: str, server: str

@@ -46,6 +46,8 @@ MASTERS = ("master-1", "master-2")
 def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inventory:
     """Two masters behind one sshd, each with its own Kubernetes directory."""
     monkeypatch.setenv("TMPDIR", str(tmp_path))
+    # An inventory allows no blanks in paths on hosts, and the path of this checkout may have some.
+    agent = shutil.copy(Path(__file__).parents[2] / "standins/kublr", tmp_path)
     hosts = []
     for name in MASTERS:
         kubernetes = tmp_path / name / "etc/kubernetes"
@@ -56,7 +58,7 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
         (kubernetes / "pki/current").symlink_to("ca.key")
         (kubernetes / "manifests/etcd.yaml").write_text(f"# of {name}")
         paths = Paths(state=f"{tmp_path}/{name}/state", manifests=f"{kubernetes}/manifests", units=f"{tmp_path}/{name}")
-        paths = paths.model_copy(update={"kublr": str(Path(__file__).parents[2] / "standins/kublr")})
+        paths = paths.model_copy(update={"kublr": str(agent)})
         hosts.append(host(sshd, name=name, node=name, paths=paths))
     return inventory(*hosts)
 

@@ -13,7 +13,7 @@ from orchestrator.adapters.ssh.pool import ConnectionPool
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.full
 
 SHELLS = {"bash": ".bashrc", "tcsh": ".tcshrc", "fish": ".config/fish/config.fish"}
 """Each login shell, and the startup file that it reads even for a non-interactive command."""

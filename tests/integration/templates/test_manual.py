@@ -52,8 +52,7 @@ def test_placed_data_serves_snapshot_with_predicted_id(
 
 
 @ONE_SHELL
-@pytest.mark.parametrize("server", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS[1:]])
-@pytest.mark.e2e
+@pytest.mark.parametrize("server", snapshots.VERSIONS[1:])
 def test_bumped_restores_have_predicted_hash(host: FakeHost, snapshot: Path, tmp_path: Path, server: str) -> None:
     """Two restores from one file, the second with a larger bump, and one from a snapshot of bumped data."""
     tool = snapshots.tools_of("3.5.16")
@@ -274,7 +273,7 @@ def test_tool_next_to_running_etcd_is_found_and_copied(host: FakeHost, snapshot:
         facts = host.facts("observe/volume.sh", **values)
         assert int(facts["database_bytes"]) == (host.member / "snap/db").stat().st_size
     tools = parse_tools(facts["tools"])
-    assert [(tool.place, tool.version) for tool in tools] == [(ToolLocation.HOST, "3.5.1")] * 2
+    assert [(tool.place, tool.version) for tool in tools] == [(ToolLocation.HOST, snapshots.INSTALLED_VERSION)] * 2
     assert [Path(tool.path).name for tool in tools] == ["etcdutl", "etcdctl"]
     assert facts["owner"].split()[:2] == [f"{os.getuid()}:{os.getgid()}", "700"]
     path = tools[0].path
@@ -287,7 +286,7 @@ def test_tool_next_to_running_etcd_is_found_and_copied(host: FakeHost, snapshot:
     assert not master.tool.exists()
     assert (
         host.act(
-            "stage/tool.sh", place="host", path=path, version="3.5.1", member=host.member, copy=master.tool
+            "stage/tool.sh", place="host", path=path, version=tools[0].version, member=host.member, copy=master.tool
         ).returncode
         == 0
     )

@@ -178,6 +178,7 @@ def test_single_member_serves_while_second_joins(host: FakeHost) -> None:
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_separate_wal_is_staged_and_then_moved(host: FakeHost) -> None:
     """etcd would clear the WAL directory, including the data set aside in it. An interrupted move resumes."""
     wal = host.root / "log"
@@ -218,6 +219,7 @@ def kill_joining_etcd(staged_wal: Path) -> None:
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_leftovers_of_join_are_removed_and_old_data_stays(host: FakeHost) -> None:
     """etcd is killed before it has joined. An unlock then removes the paths that the join created."""
     wal = host.root / "log"
@@ -268,18 +270,9 @@ def test_etcdctl_is_used_if_gateway_is_disabled(host: FakeHost) -> None:
 
 
 @ONE_SHELL
-def test_already_removed_member_is_added(host: FakeHost) -> None:
+def test_failed_joins_change_nothing_and_a_removed_member_is_added(host: FakeHost) -> None:
     cluster = Cluster(host, Tools())
-    with cluster.broken():
-        snapshots.call(cluster.contact, "cluster/member/remove", {"ID": cluster.member_ids()[cluster.lost.peer_url]})
-        result = cluster.readmit()
-        assert result.returncode == 0, result.stdout + result.stderr
-        assert cluster.lost.peer_url in cluster.member_ids()
-
-
-@ONE_SHELL
-def test_join_checks_preconditions_before_changing_anything(host: FakeHost) -> None:
-    cluster = Cluster(host, Tools())
+    lost = cluster.lost
     with cluster.broken():
         assert cluster.join(1).returncode == 3, "the old data is not set aside"
         assert cluster.aside().returncode == 0
@@ -288,36 +281,29 @@ def test_join_checks_preconditions_before_changing_anything(host: FakeHost) -> N
         host.hold()
         result = cluster.join(1, others="http://127.0.0.1:1=127.0.0.1")
         assert (result.returncode, result.stdout) == (1, "none of the others lists the members\n")
-    assert not host.member.exists()
 
-
-@ONE_SHELL
-def test_unlisted_member_is_not_started(host: FakeHost) -> None:
-    cluster = Cluster(host, Tools())
-    with cluster.broken():
-        assert cluster.aside().returncode == 0
-        cluster.lost = Member(cluster.lost.name, cluster.lost.client_port, 1)
+        cluster.lost = Member(lost.name, lost.client_port, 1)
         result = cluster.join(1)
         assert result.returncode == 1
         assert "the others do not list lost at http://127.0.0.1:1" in result.stdout
-    assert not host.member.exists()
+        assert not host.member.exists()
 
-
-@ONE_SHELL
-def test_join_fails_if_etcd_exits(host: FakeHost) -> None:
-    cluster = Cluster(host, Tools())
-    with cluster.broken():
-        assert cluster.aside().returncode == 0
-        cluster.tools = Tools(etcd=Path("/bin/false"))
+        cluster.lost, cluster.tools = lost, Tools(etcd=Path("/bin/false"))
         result = cluster.join(1)
         assert (result.returncode, "etcd ended before it had joined" in result.stdout) == (1, True)
-    assert not (host.folder / "joined").exists()
+        assert not (host.folder / "joined").exists()
+
+        snapshots.call(cluster.contact, "cluster/member/remove", {"ID": cluster.member_ids()[lost.peer_url]})
+        result = cluster.readmit()
+        assert result.returncode == 0, result.stdout + result.stderr
+        assert lost.peer_url in cluster.member_ids()
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_etcd_adds_no_member_until_a_dead_voter_is_removed(host: FakeHost) -> None:
     """The `join-refused` check and its remedy rely on this behaviour."""
-    cluster = Cluster(host, snapshots.tools_of(snapshots.INSTALLED_VERSION), flags=())
+    cluster = Cluster(host, Tools(), flags=())
     contact, dead = cluster.contact, cluster.lost
     with cluster.broken():
         etcdctl = (str(cluster.tools.etcdctl), "--endpoints", contact.client_url, "member")
@@ -329,6 +315,7 @@ def test_etcd_adds_no_member_until_a_dead_voter_is_removed(host: FakeHost) -> No
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_member_with_two_peer_urls_joins(host):
     cluster = Cluster(host, Tools())
     urls = [cluster.lost.peer_url, cluster.lost.peer_url.replace("127.0.0.1", "127.0.0.2")]

@@ -58,6 +58,7 @@ def test_salvage_has_every_acknowledged_write(host: FakeHost, version: str) -> N
 
 
 @WITHOUT_APPLETS
+@pytest.mark.full
 def test_separate_wal_directory_is_salvaged(host: FakeHost) -> None:
     wal = host.root / "wal"
     revision = write_survivor_data(host, Tools(), f"--wal-dir={wal}")
@@ -67,6 +68,7 @@ def test_separate_wal_directory_is_salvaged(host: FakeHost) -> None:
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_symlinked_wal_is_copied(host: FakeHost) -> None:
     """Otherwise the temporary etcd would write to the original."""
     revision = write_survivor_data(host, Tools())
@@ -106,6 +108,7 @@ def last_wal(host):
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_torn_last_record_is_dropped_as_etcd_does(host):
     revision = write_survivor_data(host, Tools())
     path, end = last_wal(host)

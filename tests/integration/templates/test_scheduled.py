@@ -95,7 +95,7 @@ def test_metadata_matches_that_of_a_laptop_backup(host: FakeHost, snapshot: Path
         taken_at_utc=taken_at,
         host="master-1",
         member="etcd0",
-        etcd_version="3.5.1",
+        etcd_version=snapshots.INSTALLED_VERSION,
         cluster_id=cluster_id,
         shared_files={str(file): sha256(file.read_bytes()).hexdigest() for file in (key, config)},
         encryption_keys=("aescbc key2", "aescbc key1", "identity"),

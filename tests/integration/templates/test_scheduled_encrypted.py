@@ -6,6 +6,7 @@ A stub built on pyrage replaces the `age` binary here. The contract tests use th
 from __future__ import annotations
 
 import asyncio
+import shlex
 import sys
 from pathlib import Path
 
@@ -17,7 +18,7 @@ from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, read_metadata, read_status, run, script
 from tests.support.age_keys import make_age_key
 
-AGE = """exec {python} -c '
+AGE = f"""exec {shlex.quote(sys.executable)} -c '
 import sys, pyrage
 keys = [pyrage.x25519.Recipient.from_str(word) for word in sys.argv[1:] if word != "-r"]
 pyrage.encrypt_io(sys.stdin.buffer, sys.stdout.buffer, keys)
@@ -43,7 +44,7 @@ def plaintext_copies(host: FakeHost, snapshot: Path) -> list[Path]:
 def test_encrypted_backup_decrypts_to_snapshot_and_leaves_no_plaintext(
     host: FakeHost, snapshot: Path, key: tuple[Path, str], tmp_path: Path
 ) -> None:
-    host.program("age", AGE.format(python=sys.executable))
+    host.program("age", AGE)
     assert run(host, script(host, snapshot, encrypt_to=(key[1],))) == 0
     (path,) = encrypted(host)
     assert path.stat().st_mode & 0o777 == 0o600
@@ -54,7 +55,7 @@ def test_encrypted_backup_decrypts_to_snapshot_and_leaves_no_plaintext(
 
 
 def test_metadata_is_readable_without_key(host: FakeHost, snapshot: Path, key: tuple[Path, str]) -> None:
-    host.program("age", AGE.format(python=sys.executable))
+    host.program("age", AGE)
     assert run(host, script(host, snapshot, encrypt_to=(key[1],))) == 0
     (path,) = encrypted(host)
     path.with_suffix("").touch()  # `read_metadata` expects this file
@@ -91,7 +92,7 @@ def test_retention_counts_both_kinds(host: FakeHost, snapshot: Path, key: tuple[
     for name in old:
         (directory / f"prod-1-{name}").write_text("x")
     (directory / "prod-1-20200102t000000z.db.txt").write_text("mine")
-    host.program("age", AGE.format(python=sys.executable))
+    host.program("age", AGE)
     assert run(host, script(host, snapshot, keep=2, encrypt_to=(key[1],))) == 0
     assert encrypted(host)[0].name == "prod-1-20210101t000000z.db.age"
     assert [path.name for path in sorted(directory.glob("*2020*"))] == ["prod-1-20200102t000000z.db.txt"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -90,7 +91,7 @@ def test_next_run_cleans_up_after_kill(host: FakeHost, snapshot: Path) -> None:
     slow.write_text(
         f"""#!/bin/sh
 case $2-$(ls {host.root}/again) in restore-) mkdir -p "$5/member" && touch {host.root}/began && exec sleep 60 ;; esac
-exec {snapshots.ETCDUTL} "$@"
+exec {shlex.quote(str(snapshots.ETCDUTL))} "$@"
 """
     )
     slow.chmod(0o755)

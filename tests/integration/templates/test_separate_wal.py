@@ -155,7 +155,7 @@ def test_interrupted_swap_never_mixes_wals_and_resumes(master: ManualMaster) -> 
 
 
 @ONE_SHELL
-@pytest.mark.parametrize("version", ["3.4.23", "3.5.1"])
+@pytest.mark.parametrize("version", ["3.4.23", snapshots.INSTALLED_VERSION])
 def test_etcd_serves_with_foreign_files_in_wal_directory(master: ManualMaster, version: str) -> None:
     """etcd logs and ignores foreign files: the kept WAL, files that a rollback set aside, and lost+found."""
     assert master.wal

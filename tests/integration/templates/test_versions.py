@@ -20,7 +20,7 @@ from tests.integration.templates.host import RUN, FakeHost, client_values, peer_
 from tests.support import builders, snapshots
 from tests.support.snapshots import Member
 
-pytestmark = [pytest.mark.e2e, pytest.mark.parametrize("host", ["dash"], indirect=True)]
+pytestmark = [pytest.mark.full, pytest.mark.parametrize("host", ["dash"], indirect=True)]
 EVERY_VERSION = pytest.mark.parametrize("version", snapshots.VERSIONS)
 BUMPING_TOOL = "3.6.16"
 

@@ -12,7 +12,7 @@ import pytest
 from tools.docs import share
 from tools.docs.commands import all_commands, flags
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.full
 
 FILES = share.files(1_700_000_000)
 PAGES = {name: text for name, text in FILES.items() if name.endswith(".1")}
