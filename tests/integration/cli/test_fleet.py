@@ -111,6 +111,7 @@ def test_hung_cluster_stops_at_time_limit(snapshot: Path, tmp_path: Path) -> Non
     assert leftover_files(home) == []
 
 
+@pytest.mark.full
 def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("a", "b"), snapshot), tmp_path / "home"
     words = argv("rehearse", file, "--etcd", snapshots.BINARIES, "--quiet")
@@ -124,6 +125,7 @@ def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None
     assert leftover_files(home) == []
 
 
+@pytest.mark.full
 def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")

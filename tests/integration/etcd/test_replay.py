@@ -107,6 +107,7 @@ def test_hashkv_equals_the_clusters_at_100_random_revisions(crashed):
     assert verify(memoryview(snapshot_bytes(snapshot_buckets(replay, position)))).damages == ()
 
 
+@pytest.mark.full
 def test_replay_refuses_with_any_one_entry_removed(crashed):
     owner = read_owner(crashed.segment())
     entries = list(WalReader().read(memoryview(crashed.segment()), is_last=True))

@@ -36,6 +36,7 @@ def restored_hash_kv(path: Path, directory: Path) -> int:
         return parse_hash_kv(snapshots.hash_kv(member).body).hash_kv
 
 
+@pytest.mark.full
 def test_hundred_thousand_keys_are_read(tmp_path: Path) -> None:
     path = snapshots.make_snapshot(tmp_path, keys=KEY_COUNT, value_bytes=100)
     facts = read_and_compare_with_etcdutl(path)

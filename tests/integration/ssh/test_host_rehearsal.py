@@ -100,6 +100,7 @@ def test_unreachable_host_is_reported(site: Site, snapshot: Path) -> None:
     assert "master-1 (127.0.0.1:1): connection refused; repair the connection, or choose another host" in result.stderr
 
 
+@pytest.mark.full
 def test_interrupted_copy_is_deleted(site: Site, snapshot: Path) -> None:
     with site.start(snapshot, "--etcd", snapshots.BINARIES) as laptop:
         wait_until(lambda: any(site.state.glob("rehearsal/snapshot.db.part.*")))
@@ -115,6 +116,7 @@ def test_host_cleans_up_if_laptop_dies(site: Site, snapshot: Path) -> None:
     wait_until(lambda: not site.leftovers and not site.running_pids())
 
 
+@pytest.mark.full
 def test_next_rehearsal_removes_leftovers_of_reboot(site: Site, snapshot: Path, tmp_path: Path) -> None:
     with site.start(snapshot, "--etcd", snapshots.unresponsive_binaries(tmp_path / "programs")) as laptop:
         wait_until((site.state / "rehearsal/throwaway" / snapshots.OTHER_SOCKET).exists)

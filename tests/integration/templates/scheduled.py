@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
@@ -27,7 +28,7 @@ def script(
     verify_s: int = 0,
 ) -> Path:
     """Write the first master's script and units, and return the script. A stub agent copies ``snapshot``."""
-    host.program("kublr", f'cp {snapshot} "$4"')
+    host.program("kublr", f'cp {shlex.quote(str(snapshot))} "$4"')
     cluster = builders.inventory()
     paths = Paths(state=str(host.state), kublr=f"{host.programs}/kublr")
     cluster = cluster.model_copy(

@@ -121,6 +121,7 @@ def write_files(directory: Path, files: dict[str, str]) -> Path:
 
 
 @pytest.mark.parametrize("files", CASES.values(), ids=CASES)
+@pytest.mark.full
 def test_fallback_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> None:
     file = write_files(tmp_path, files)
     text, listed = files[file.name], ansible_files.run_ansible_inventory(file)
