@@ -59,3 +59,7 @@ def validate_stored(model: type[Model], document: dict[str, Any]) -> Model:
         first = error.errors()[0]
         path = ".".join(str(part) for part in first["loc"])
         raise FormatError(f"damaged: {path[:100]}: {first['msg'][:100].lower()}") from error
+
+
+DEFAULT_INVENTORY = "orchestrator.yml"
+"""The inventory file that is used if neither `-i` nor the environment names one."""

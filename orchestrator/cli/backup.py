@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.snapshot_tables import print_backups
+from orchestrator.adapters.stores.codec import make_codec_options
+from orchestrator.app.backups.take import BackupRequest, take_backup
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources import catalog
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import print_json, run_command
+from orchestrator.cli.exit import run_command, show
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
-from orchestrator.cli.session import connect
+from orchestrator.core.backups.locations import parse_destination
 from orchestrator.errors import UsageError, suggest_external
-
-if TYPE_CHECKING:
-    from orchestrator.app.backups.take import BackupResult
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
 commands.command("schedule")(schedule)
@@ -56,56 +58,19 @@ def backup(
 
     Example: orchestrator backup -i cluster.yml --to ~/backups --keep 14
     """
-    from orchestrator.adapters.stores.codec import make_codec_options
-    from orchestrator.app.backups import take
-    from orchestrator.app.sources.locations import open_backup_store
-    from orchestrator.core.backups.locations import parse_destination
-
     if context.invoked_subcommand:
         return
-
-    async def work() -> None:
-        if to is None:
-            raise UsageError(
-                "name the backup's destination with --to", suggest_external("orchestrator", "backup", "--help")
-            )
-        if with_secrets and not encrypt_to:
-            message = "--with-secrets stores every key of the cluster: name a public key with --encrypt-to"
-            raise UsageError(message, suggest_external("orchestrator", "backup", "--help"))
-        encoding = make_codec_options(compress, encrypt_to or ())
-        store_context = open_backup_store(parse_destination(to), private=bool(encrypt_to))
-        async with store_context as (store, spool), connect(inventory, quiet=quiet) as cluster:
-            result = await take.back_up(
-                cluster,
-                store,
-                spool,
-                all_masters=all_masters,
-                keep_count=keep,
-                keep_days=keep_days,
-                packing=encoding,
-                with_secrets=with_secrets,
-            )
-        _print_backup(result, as_json=as_json)
-
-    run_command(work, inventory)
-
-
-def _print_backup(result: BackupResult, *, as_json: bool) -> None:
-    """Print what was stored.
-
-    Raises UnprovenError if the masters' snapshots are not known to agree, or if the secrets archive lacks a master.
-    """
-    fields = (result.path, result.metadata, result.removed, result.failed, result.comparison, result.secrets)
-    if as_json:
-        from orchestrator.core.report.json_output import backup_json
-
-        print_json(backup_json(*fields))
-    else:
-        from orchestrator.adapters.screen.reporters import stdout_console
-        from orchestrator.adapters.screen.run_tables import print_backup
-
-        print_backup(stdout_console(), *fields)
-    result.require_proven()
+    help_step = suggest_external("orchestrator", "backup", "--help")
+    if to is None:
+        raise UsageError("name the backup's destination with --to", help_step)
+    if with_secrets and not encrypt_to:
+        raise UsageError(
+            "--with-secrets stores every key of the cluster: name a public key with --encrypt-to", help_step
+        )
+    packing = make_codec_options(compress, encrypt_to or ())
+    request = BackupRequest(parse_destination(to), packing, all_masters, keep, keep_days, with_secrets)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
+    show(run_command(take_backup, request, session), session, as_json)
 
 
 @commands.command("list")
@@ -122,27 +87,5 @@ def list_backups(
 
     Example: orchestrator backup list ~/backups
     """
-    from orchestrator.adapters.screen.layout import print_lines, print_rows
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.sources.catalog import list_backups_at, wal_coverages_at
-    from orchestrator.core.backups.locations import HostLocation, parse_location
-    from orchestrator.core.report.backups import backup_rows, wal_lines
-    from orchestrator.core.report.json_output import backup_list_json
-
-    async def work() -> None:
-        location = parse_location(place)
-        if isinstance(location, HostLocation):
-            async with connect(inventory, quiet=quiet) as cluster:
-                backups = await list_backups_at(location, cluster)
-                coverages = await wal_coverages_at(location, cluster, backups)
-        else:
-            backups = await list_backups_at(location, None)
-            coverages = await wal_coverages_at(location, None, backups)
-        if as_json:
-            print_json(backup_list_json(place, backups, coverages))
-        else:
-            print_rows(stdout_console(), backup_rows(backups, coverages) or (("no backups here",),))
-            if coverages:
-                print_lines(stdout_console(), wal_lines(coverages))
-
-    run_command(work, inventory)
+    session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
+    show(run_command(catalog.list_backups, place, session), session, as_json, print_backups)

@@ -8,17 +8,18 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import typer
 
-if TYPE_CHECKING:
-    from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.app.session.ids import cluster_directory
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.formats import DEFAULT_INVENTORY
 
 INVENTORY_VARIABLE = "ORCHESTRATOR_INVENTORY"
 """The environment variable that names the inventory file."""
-DEFAULT_INVENTORY = "orchestrator.yml"
-"""The inventory file that is used if neither `-i` nor the environment variable names one."""
 Completer = Callable[[Any, str], list[str]]
 """A function that takes Typer's context and a partly typed word, and returns the possible completions."""
 
@@ -39,21 +40,13 @@ def one_of(*values: str) -> Completer:
 
 
 def _load_inventory(context: typer.Context) -> Inventory:
-    from orchestrator.adapters.config.inventory_file import load_inventory
 
     return load_inventory(
         Path(context.params.get("inventory") or os.environ.get(INVENTORY_VARIABLE) or DEFAULT_INVENTORY)
     )
 
 
-def _list_overrides(_: Any) -> Iterable[str]:
-    from orchestrator.core.model.finding import OVERRIDABLE
-
-    return OVERRIDABLE
-
-
 def _list_runs(context: typer.Context) -> Iterable[str]:
-    from orchestrator.app.session.ids import cluster_directory
 
     return sorted((path.name for path in cluster_directory(_load_inventory(context).cluster).iterdir()), reverse=True)
 
@@ -62,7 +55,7 @@ master_names = _make_completer(lambda context: [host.name for host in _load_inve
 """A completer that offers the names of the inventory's masters."""
 cluster_name = _make_completer(lambda context: [_load_inventory(context).cluster])
 """A completer that offers the name of the inventory's cluster."""
-override_names = _make_completer(_list_overrides)
+override_names = one_of(*OVERRIDABLE)
 """A completer that offers the names of the checks that `--override` accepts."""
 run_ids = _make_completer(_list_runs)
 """A completer that offers the ids of the cluster's runs that are recorded on this machine, newest first."""

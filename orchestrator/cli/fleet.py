@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, cast
+from typing import Annotated, cast
 
 import typer
 
+from orchestrator.adapters.config.fleet_file import load_fleet
+from orchestrator.adapters.screen.snapshot_tables import print_fleet
+from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
+from orchestrator.app.session.session import Session
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import print_json, run_sync_command
-from orchestrator.errors import OrchestratorError, UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from orchestrator.core.report.fleet import ClusterResult, FleetAction
+from orchestrator.cli.exit import run_command, show
+from orchestrator.core.inventory.fleet import choose_clusters
+from orchestrator.core.report.fleet import FleetAction
+from orchestrator.core.text import parse_seconds
+from orchestrator.core.timeouts import FLEET_JOB_S
+from orchestrator.errors import UsageError
 
 commands = typer.Typer()
 ACTIONS = ("check", "backup", "verify", "rehearse", "status")
@@ -61,30 +65,13 @@ def fleet(
 
     Example: orchestrator fleet verify fleet.yml --label stage=prod
     """
-
-    def work() -> None:
-        from orchestrator.adapters.config.fleet_file import load_fleet
-        from orchestrator.adapters.screen.reporters import make_reporter
-        from orchestrator.app.fleet import dispatch
-        from orchestrator.core.inventory.fleet import choose_clusters
-        from orchestrator.core.report.fleet import sort_worst_last
-        from orchestrator.core.text import parse_seconds
-        from orchestrator.core.timeouts import FLEET_JOB_S
-
-        if scheduler and identity:
-            raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
-        fleet_action = cast("FleetAction", action)
-        clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
-        limit_s = parse_seconds(time_limit) if time_limit else FLEET_JOB_S
-        with make_reporter(quiet=quiet) as reporter:
-            results = dispatch.run_action(
-                fleet_action, file, clusters, reporter, etcd=etcd, scheduler=scheduler, jobs=jobs, limit_s=limit_s
-            )
-        _print_results(fleet_action, sort_worst_last(results), junit, as_json=as_json)
-        if error := dispatch.fleet_error(results):
-            raise error
-
-    run_sync_command(work)
+    if scheduler and identity:
+        raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
+    clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
+    limit_s = parse_seconds(time_limit) if time_limit else FLEET_JOB_S
+    request = FleetRequest(cast(FleetAction, action), file, clusters, limit_s, jobs, etcd, scheduler, identity, junit)
+    session = Session(host_timeout=host_timeout, quiet=quiet)
+    show(run_command(run_fleet, request, session), session, as_json, print_fleet)
 
 
 def _parse_labels(arguments: Sequence[str]) -> dict[str, str]:
@@ -97,22 +84,3 @@ def _parse_labels(arguments: Sequence[str]) -> dict[str, str]:
         if labels.setdefault(key, value) != value:
             raise UsageError(f"no cluster has both {key}={labels[key]} and {argument}: run the command once for each")
     return labels
-
-
-def _print_results(action: FleetAction, results: Sequence[ClusterResult], junit: Path | None, *, as_json: bool) -> None:
-    """Print the results as a table or as JSON, and write the JUnit file if one is named. Raises OrchestratorError."""
-    from orchestrator.core.report.fleet import FleetDocument, fleet_footer, fleet_rows, junit_xml
-
-    if as_json:
-        print_json(FleetDocument(action=action, clusters=tuple(results)))
-    else:
-        from orchestrator.adapters.screen.layout import print_lines, print_rows
-        from orchestrator.adapters.screen.reporters import stdout_console
-
-        print_rows(stdout_console(), fleet_rows(results))
-        print_lines(stdout_console(), (fleet_footer(results),))
-    if junit:
-        try:
-            junit.write_text(junit_xml(action, results), encoding="utf-8")
-        except OSError as error:
-            raise OrchestratorError(f"cannot write {junit}: {error.strerror}") from error

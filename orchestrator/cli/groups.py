@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module
 from typing import Any
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 
 MODULES = {
     "init": ("init",),
@@ -15,10 +16,8 @@ MODULES = {
     "resume": ("resume", "restart-workers", "join", "reinit"),
     "status": ("status", "runs", "report"),
     "undo": ("abort", "rollback", "finish", "unlock"),
-    "salvage": ("salvage",),
-    "put_back": ("put-back",),
-    "changes": ("changes",),
-    "recover": ("recover",),
+    "salvage": ("salvage", "put-back"),
+    "recover": ("changes", "recover"),
     "rehearse": ("rehearse",),
     "fleet": ("fleet",),
     "schema": ("schema",),
@@ -27,17 +26,51 @@ MODULES = {
     "backup": ("backup",),
 }
 """The command names, keyed by the module that defines them. Each module has a Typer app named `commands`."""
-GROUPS = {
-    "Get started": ("init", "check", "plan"),
-    "Restore": ("restore", "apply", "status", "resume", "restart-workers"),
-    "Undo and clean up": ("abort", "rollback", "finish", "unlock"),
-    "Repair without a snapshot": ("join", "reinit", "salvage", "put-back"),
-    "Recover objects": ("changes", "recover"),
-    "Backups and snapshots": ("backup", "rehearse", "snapshot"),
-    "Many clusters": ("fleet",),
-    "History and reference": ("runs", "report", "schema", "version"),
+SUMMARIES = {
+    "Get started": {
+        "init": "Discover a cluster from one master and write its inventory.",
+        "check": "Report whether a restore is needed and what blocks it.",
+        "plan": "Show what a restore will do and what will be lost.",
+    },
+    "Restore": {
+        "restore": "Restore every master from one snapshot.",
+        "apply": "Run a saved plan, unless it is stale or already used.",
+        "status": "Show the open run and what to do next, or the recent runs.",
+        "resume": "Continue an interrupted run.",
+        "restart-workers": "Restart the workers in batches.",
+    },
+    "Undo and clean up": {
+        "abort": "Undo a restore before its point of no return.",
+        "rollback": "Undo a restore after its point of no return.",
+        "finish": "Delete the old data and files that a proven run kept.",
+        "unlock": "Release the masters from a run that has stopped nothing.",
+    },
+    "Repair without a snapshot": {
+        "join": "Add one master's etcd to the running cluster.",
+        "reinit": "Replace one failed etcd member.",
+        "salvage": "Make a snapshot from a master's data, without a quorum.",
+        "put-back": "Restore the masters' certificates and keys from an archive.",
+    },
+    "Recover objects": {
+        "changes": "List what was created, updated and deleted, from etcd's WAL.",
+        "recover": "Recover deleted objects, from a snapshot or from etcd's history.",
+    },
+    "Backups and snapshots": {
+        "backup": "Take a snapshot, verify it, and store it elsewhere.",
+        "rehearse": "Test-restore a backup into a temporary etcd.",
+        "snapshot": "Verify, inspect or roll forward a snapshot.",
+    },
+    "Many clusters": {
+        "fleet": "Check or back up many clusters.",
+    },
+    "History and reference": {
+        "runs": "List all runs, and which of them can still be undone.",
+        "report": "Regenerate a run's report as HTML, Markdown and JSON.",
+        "schema": "Print the JSON Schema of a file format or of JSON output.",
+        "version": "Show the versions for a bug report.",
+    },
 }
-"""The command names, keyed by their heading in `--help`."""
+"""The first line of each command's help, by its heading in `--help`. Listing the commands thus imports none of them."""
 _READ_ONLY = {
     "orchestrator": (
         "changes",
@@ -87,7 +120,7 @@ class CommandGroup(TyperGroup):
 class LazyGroup(CommandGroup):
     """The root group, which imports a command's module on first use.
 
-    Loading all commands at startup would take Typer a tenth of a second. This class follows the pattern of "Lazily
+    Loading all commands at startup would take a second. This class follows the pattern of "Lazily
     Loading Subcommands" in Click's documentation.
     """
 
@@ -117,16 +150,47 @@ class LazyGroup(CommandGroup):
         return flags
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """List the commands under the headings of ``GROUPS``."""
-        names = self.list_commands(ctx)
-        grouped = {name for group in GROUPS.values() for name in group}
-        width = max(len(name) for name in names)
-        for heading, members in (*GROUPS.items(), ("Other", tuple(name for name in names if name not in grouped))):
-            rows = []
-            for name in (name for name in members if name in names):
-                command = self.get_command(ctx, name)
-                assert command is not None
-                rows.append((name.ljust(width), command.get_short_help_str(_MAX_SUMMARY_LENGTH)))
-            if rows:
-                with formatter.section(heading):
-                    formatter.write_dl(rows)
+        width = max(map(len, self.list_commands(ctx)))
+        for heading, summaries in SUMMARIES.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), summary) for name, summary in summaries.items()])
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> Any:
+        """Complete a command's name from placeholders, which make the real commands unnecessary."""
+        summaries = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}
+        self.commands = {name: TyperCommand(name, help=summary) for name, summary in summaries.items()}
+        return super().shell_complete(ctx, incomplete)
+
+
+def find_repeated_option(command: Any, words: Sequence[str]) -> str:
+    """Return the first option that takes one value but is given two different ones, or an empty string if none is."""
+    options = {name: option for option in command.params if option.param_type_name == "option" for name in option.opts}
+    values: dict[str, str] = {}
+    rest = iter(words)
+    for word in rest:
+        if word == "--":
+            break
+        if isinstance(command, TyperGroup) and (subcommand := command.get_command(typer.Context(command), word)):
+            return find_repeated_option(subcommand, list(rest))
+        for name, value in _options_in(word):
+            option = options.get(name)
+            if option is None or option.is_flag or option.count:
+                continue
+            value = next(rest, "") if value is None else value
+            if not option.multiple and values.setdefault(option.name, value) != value:
+                return name
+            break
+    return ""
+
+
+def _options_in(word: str) -> Iterator[tuple[str, str | None]]:
+    """Yield each option that an argument may name, together with its attached value or None.
+
+    `--to=x` yields `--to` with "x". `-qi` yields `-q` with "i" and then `-i` with None, because only the caller knows
+    whether `-q` takes a value.
+    """
+    if word.startswith("--"):
+        name, equals, value = word.partition("=")
+        yield name, value if equals else None
+    elif word.startswith("-"):
+        yield from ((f"-{letter}", word[end:] or None) for end, letter in enumerate(word[1:], start=2))

@@ -1,6 +1,6 @@
 """The entry point and the root of the command tree.
 
-Commands import heavy modules inside their bodies, so that `--help` is fast. `cli.exit` turns errors into exit codes.
+This module and `groups` import the rest of the program only when it is needed, so that `--help` is fast.
 """
 
 from __future__ import annotations
@@ -12,14 +12,12 @@ import sys
 import warnings
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, NoReturn
 
 import typer
 
-from orchestrator.cli.exit import fail, flush_and_exit, log_crash
-from orchestrator.cli.groups import LazyGroup
-from orchestrator.cli.repeated import find_repeated_option
-from orchestrator.cli.streams import prepare_streams
+from orchestrator.cli.groups import LazyGroup, find_repeated_option
+from orchestrator.cli.streams import flush_and_exit, prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external, suggest_retry
 
 app = typer.Typer(
@@ -77,26 +75,36 @@ def main() -> None:
         _start_log()
         command = typer.main.get_command(app)
         if option := find_repeated_option(command, sys.argv[1:]):
-            fail(UsageError(f"{option} is given twice, but takes only one value"), None)
+            raise UsageError(f"{option} is given twice, but takes only one value")  # noqa: TRY301
         code = command(prog_name="orchestrator", standalone_mode=False)
     except SystemExit as stop:
         code = stop.code
     except typer.Exit as stop:
         code = stop.exit_code
+    except OrchestratorError as error:  # an argument was refused before the command began
+        _fail(error)
     except typer.Abort:
-        fail(InterruptedRunError("interrupted", signal_number=signal.SIGINT), None)
+        _fail(InterruptedRunError("interrupted", signal_number=signal.SIGINT))
     except OSError as error:
         operation = "write to standard output" if error.filename is None else f"use {error.filename}"
-        fail(OrchestratorError(f"cannot {operation}: {error.strerror}", suggest_retry()), None)
+        _fail(OrchestratorError(f"cannot {operation}: {error.strerror}", suggest_retry()))
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
+            from orchestrator.cli.exit import log_crash
+
             log_crash()
             raise
         context = getattr(error, "ctx", None)
         path = context.command_path if context else "orchestrator"
         _drop_unlikely_options(error)
-        fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")), None)
+        _fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")))
     flush_and_exit(code or 0)
+
+
+def _fail(error: OrchestratorError) -> NoReturn:
+    from orchestrator.cli.exit import fail
+
+    fail(error, None)
 
 
 def _start_log() -> None:

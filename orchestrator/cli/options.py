@@ -5,7 +5,6 @@ Their callbacks reject invalid values before the command connects to any host.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated
@@ -13,7 +12,11 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete
+from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.text import parse_rate
+from orchestrator.core.timeouts import parse_host_timeout
 from orchestrator.errors import UsageError, suggest_external
+from orchestrator.formats import DEFAULT_INVENTORY
 
 FILE, NAME, LOCATION = "FILE", "NAME", "LOCATION"
 """Placeholders for values in the help."""
@@ -21,8 +24,6 @@ FILE, NAME, LOCATION = "FILE", "NAME", "LOCATION"
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:
     """Reject a name that does not belong to an overridable check."""
-    from orchestrator.core.model.finding import OVERRIDABLE
-
     for name in names or ():
         if name not in OVERRIDABLE:
             raise typer.BadParameter(f"no check {name!r} can be overridden; known: {', '.join(OVERRIDABLE)}")
@@ -40,40 +41,17 @@ def choice_validator(*names: str) -> Callable[[str], str]:
     return check
 
 
-def _validate_rate(text: str) -> str:
-    """Reject a value that is not a transfer rate."""
-    from orchestrator.core.text import parse_rate
+def _parsed_by(parse: Callable[[str], object]) -> Callable[[str], str]:
+    """Return a callback that refuses the values for which ``parse`` raises UsageError."""
 
-    try:
-        parse_rate(text)
-    except UsageError as error:
-        raise typer.BadParameter(error.message) from error
-    return text
-
-
-def _export_identity(path: Path | None) -> Path | None:
-    """Put the path of the identity file, the secret key that decrypts backups, into the environment.
-
-    All code that reads a snapshot finds the path there, even in a resumed run.
-    """
-    if path:
-        from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
-
-        os.environ[IDENTITY_FILE_VARIABLE] = str(path.expanduser().absolute())
-    return path
-
-
-def _export_host_timeout(text: str) -> str:
-    """Validate the timeout and put it into the environment, so that it applies to connections in subprocesses too."""
-    from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, parse_host_timeout
-
-    if text:
+    def check(text: str) -> str:
         try:
-            parse_host_timeout(text)
+            parse(text)
         except UsageError as error:
             raise typer.BadParameter(error.message) from error
-        os.environ[HOST_TIMEOUT_ENV] = text
-    return text
+        return text
+
+    return check
 
 
 def optional_snapshot(option: str | None, argument: str | None) -> str | None:
@@ -105,8 +83,8 @@ Inventory = Annotated[
         envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
         show_default=False,
-        default_factory=lambda: Path(complete.DEFAULT_INVENTORY),
-        help=f"Inventory of the cluster; default: {complete.DEFAULT_INVENTORY}.",
+        default_factory=lambda: Path(DEFAULT_INVENTORY),
+        help=f"Inventory of the cluster; default: {DEFAULT_INVENTORY}.",
     ),
 ]
 InventoryOverride = Annotated[
@@ -133,7 +111,7 @@ OptionalSnapshot = Annotated[
 ]
 Identity = Annotated[
     Path | None,
-    typer.Option("--identity", metavar=FILE, callback=_export_identity, help="Secret key that decrypts the file."),
+    typer.Option("--identity", metavar=FILE, help="Secret key that decrypts the file."),
 ]
 EncryptTo = Annotated[list[str] | None, typer.Option(metavar="KEY", help="Encrypt for this public key (age or SSH).")]
 Strategy = Annotated[
@@ -158,13 +136,25 @@ Override = Annotated[
         autocompletion=complete.override_names,
     ),
 ]
+Unhashed = Annotated[
+    str,
+    typer.Option(
+        "--override",
+        metavar="unhashed",
+        help="Accept a backup without a sha256, such as a copied member/snap/db.",
+        callback=choice_validator("unhashed"),
+        autocompletion=complete.one_of("unhashed"),
+    ),
+]
 EncryptionConfig = Annotated[
     str | None,
     typer.Option("--encryption-config", metavar="FILE", help="The masters' encryption configuration."),
 ]
 HostTimeout = Annotated[
     str,
-    typer.Option(metavar="SECONDS", callback=_export_host_timeout, help="Wait this long for a slow host; default: 60."),
+    typer.Option(
+        metavar="SECONDS", callback=_parsed_by(parse_host_timeout), help="Wait this long for a slow host; default: 60."
+    ),
 ]
 TakeOver = Annotated[
     str,
@@ -197,7 +187,7 @@ LimitRate = Annotated[
         "--limit-rate",
         metavar="RATE",
         help="Maximum send rate: 800K, 2.5M or 1G bytes a second.",
-        callback=_validate_rate,
+        callback=_parsed_by(parse_rate),
     ),
 ]
 VolumesDone = Annotated[
@@ -249,11 +239,6 @@ At = Annotated[
 Wal = Annotated[
     list[Path] | None, typer.Option("--wal", metavar="DIR", help="Read etcd's WAL here, not on the masters.")
 ]
-
-
-def confirmation_flags(volumes_done: bool) -> frozenset[str]:
-    """Return the command-line flags with which the operator has answered later prompts in advance."""
-    return frozenset(("--volumes-done",)) if volumes_done else frozenset()
 
 
 Etcd = Annotated[

@@ -1,33 +1,30 @@
-"""The `recover` command, which recreates deleted objects in a running cluster."""
+"""The commands for objects in a running cluster: `changes` shows what was done to them, and `recover` undoes it."""
 
 from __future__ import annotations
 
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
+import time
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.snapshot_tables import print_changes
+from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
+from orchestrator.app.objects.recovery_source import RecoveryRequest
+from orchestrator.app.replay.changes import ChangesRequest, find_changes
+from orchestrator.app.replay.without_backup import HistoryRequest
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, parse_at
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.confirm import confirm_name, refuse_wrong_name
-from orchestrator.cli.exit import fail, print_json, run_command, run_sync_command, warn
-from orchestrator.cli.replay import connect_with_snapshot_at, open_snapshot_at, parse_at, print_replay, replay_request
-from orchestrator.cli.session import connect
-from orchestrator.errors import NextStep, UsageError, suggest_external
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-    from contextlib import AbstractContextManager
-
-    from orchestrator.adapters.stores.spool import Spool
-    from orchestrator.app.objects.recover import RecoverySession
-    from orchestrator.app.objects.recovery_source import RecoveryRequest
-    from orchestrator.app.session.local_snapshot import ReadableSnapshot
-    from orchestrator.core.objects.recovery import RecoveryPlan
-    from orchestrator.core.replay.point import Point
-    from orchestrator.ports import Reporter
+from orchestrator.cli.exit import export, run_command, show
+from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.replay.changes import ChangeFilter
+from orchestrator.core.replay.point import deletion_points
+from orchestrator.core.text import parse_seconds
+from orchestrator.errors import UsageError
+from orchestrator.formats import DEFAULT_INVENTORY
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
@@ -35,8 +32,6 @@ _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:
     """Reject unknown check names. The checks of `restore` are accepted too, so one list can serve both commands."""
-    from orchestrator.core.model.finding import OVERRIDABLE
-
     for name in names or ():
         if name not in (*_OVERRIDES, *OVERRIDABLE):
             raise typer.BadParameter(f"no check {name!r} can be overridden; known: {', '.join(_OVERRIDES)}")
@@ -63,6 +58,36 @@ ExportFormat = Annotated[
         autocompletion=one_of("yaml"),
     ),
 ]
+
+
+@commands.command()
+def changes(
+    what: Annotated[
+        str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all but leases and events.")
+    ] = "",
+    namespace: Annotated[
+        str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")
+    ] = "",
+    deleted: Annotated[bool, typer.Option("--deleted", help="Only deletions.")] = False,
+    since: Annotated[str, typer.Option("--since", metavar="PERIOD", help="Only the last 90m, 2h or 1d.")] = "",
+    inventory: options.OptionalInventory = None,
+    wal: options.Wal = None,
+    identity: options.Identity = None,
+    host_timeout: options.HostTimeout = "",
+    as_json: options.Json = False,
+    quiet: options.Quiet = False,
+) -> None:
+    """List what was created, updated and deleted, from etcd's WAL.
+
+    Says how far back the WAL reaches, and prints the command that undoes a deletion. Changes nothing.
+
+    Example: orchestrator changes -i cluster.yml --deleted --since 2h
+    """
+    resource, _, name = what.partition("/")
+    wanted = ChangeFilter(resource, name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
+    request = ChangesRequest(wanted, wal or (), identity)
+    session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
+    show(run_command(find_changes, request, session), session, as_json, print_changes)
 
 
 @commands.command()
@@ -109,108 +134,29 @@ def recover(
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
-    from orchestrator.app.objects.recover import RecoverySession, session_on_master
-    from orchestrator.app.objects.recovery_source import RecoveryRequest
-
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
     if not (targets or namespaces or labels):
-        fail(UsageError("name an object, a kind, a namespace with -n, or labels with -l"), None)
+        raise UsageError("name an object, a kind, a namespace with -n, or labels with -l")
     if out not in ("", "yaml") or (out and (as_json or replaces)):
-        fail(UsageError("-o accepts only yaml, and cannot be combined with --json or --replace"), None)
-    selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
-    common_options = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
-    common_options += ["-i", str(inventory)] if inventory.exists() else []
-    common_options += ["--snapshot", snapshot] if snapshot and not at else []
-    common_options += [word for name in selection.overrides for word in ("--override", name)]
-    common_options += ["--identity", str(identity)] if identity else []
-    common_options += ["--encryption-config", encryption_config] if encryption_config else []
-    arguments = _Arguments(selection, tuple(common_options), confirm, dry_run, as_json, bool(out), show_secrets)
-
-    async def through_master() -> None:
-        connection = connect(inventory, quiet=quiet, confirm=confirm)
-        if snapshot:
-            source_context = connect_with_snapshot_at(
-                snapshot, replay_request(at, wal, namespaces, override), connection
-            )
-        else:
-            from orchestrator.app.replay.without_backup import connect_without_backup
-
-            source_context = connect_without_backup(_points(at, selection), wal or (), connection)
-        with _explain_interruption():
-            async with session_on_master(source_context, encryption_config) as session:
-                await _recover(session, arguments)
-
-    def through_kubectl(file: Path) -> None:
-        import asyncio
-
-        from orchestrator.adapters.objects.kubectl import Kubectl
-        from orchestrator.app.objects.encryption_keys import load_configured_keys
-
-        keys = load_configured_keys(encryption_config, connect(inventory, quiet=True))
-        if snapshot:
-            opened = open_snapshot_at(snapshot, replay_request(at, wal, namespaces, override), inventory, quiet=quiet)
-        else:
-            opened = _open_without_backup(_points(at, selection), wal or (), inventory, quiet=quiet)
-        with opened as (source, reporter), Kubectl(file) as api:
-            refuse_wrong_name(api.cluster, confirm)
-            asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), arguments))
-
-    if kubeconfig:
-        run_sync_command(lambda: through_kubectl(kubeconfig))
+        raise UsageError("-o accepts only yaml, and cannot be combined with --json or --replace")
+    source: SnapshotRequest | HistoryRequest
+    if snapshot:
+        source = SnapshotRequest.parse(snapshot, identity, at, wal, namespaces=namespaces, overrides=override)
     else:
-        run_command(through_master, inventory)
-
-
-@dataclass(frozen=True, slots=True)
-class _Arguments:
-    """The parsed arguments of `recover`."""
-
-    selection: RecoveryRequest
-    common_options: tuple[str, ...]  # options for a follow-up `recover` with the same snapshot and cluster
-    confirm: str | None
-    dry_run: bool
-    as_json: bool
-    as_yaml: bool
-    show_secrets: bool
-
-
-def _points(at: str, selection: RecoveryRequest) -> list[Point]:
-    """Return the points in time to read objects from: `--at`, or else just before each named object's deletion."""
-    from orchestrator.core.replay.point import deletion_points
-
-    return [parse_at(at, selection.namespaces)] if at else deletion_points(selection.resources, selection.namespaces)
-
-
-def _open_without_backup(
-    points: Sequence[Point], wal: Sequence[Path], inventory: Path, *, quiet: bool
-) -> AbstractContextManager[tuple[ReadableSnapshot, Reporter]]:
-    from orchestrator.adapters.screen.reporters import make_reporter
-    from orchestrator.app.replay.access import temporary_snapshot
-    from orchestrator.app.replay.without_backup import reconstruct_objects
-
-    async def reconstruct(spool: Spool) -> ReadableSnapshot:
-        async with connect(inventory, quiet=quiet, workers_later=True) as cluster:
-            return await reconstruct_objects(cluster, points, wal, spool)
-
-    return temporary_snapshot(reconstruct, lambda: make_reporter(quiet=quiet))
-
-
-@contextmanager
-def _explain_interruption() -> Iterator[None]:
-    """Turn a cancellation into an error that tells the operator to repeat the command.
-
-    The usual advice, `resume`, does not apply, because `recover` stores no progress on the hosts.
-    """
-    from asyncio import CancelledError
-
-    from orchestrator.engine.stop import interruption_error
-
-    try:
-        yield
-    except CancelledError as error:
-        message = "interrupted; the objects created so far remain, and the same command continues the recovery"
-        raise interruption_error(message) from error
+        points = [parse_at(at, namespaces)] if at else deletion_points(targets, namespaces)
+        source = HistoryRequest(points, wal or (), identity)
+    selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
+    request = RecoverRequest(source, selection, kubeconfig, encryption_config, confirm, dry_run, show_secrets)
+    if kubeconfig:  # the kubeconfig names the cluster to confirm, and the default inventory need not exist
+        path = inventory if inventory.exists() or str(inventory) != DEFAULT_INVENTORY else None
+        session = Session.for_files(path, host_timeout=host_timeout, quiet=quiet)
+    else:
+        session = Session(inventory, host_timeout=host_timeout, quiet=quiet, confirm=confirm, workers_later=True)
+    if out:
+        export(run_command(export_manifests, request, session), session)
+    else:
+        show(run_command(recover_objects, request, session), session, as_json)
 
 
 def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
@@ -218,98 +164,3 @@ def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
     if len(words) > 1 and not any("/" in word for word in words):
         return tuple(f"{words[0]}/{name}" for name in words[1:])
     return tuple(words)
-
-
-async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
-    """Plan the recovery, ask for the cluster's name as confirmation, and write the objects.
-
-    Print the result, or only the plan if nothing is written.
-    """
-    from orchestrator.adapters.screen.layout import print_pairs
-    from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
-    from orchestrator.app.objects.recover import manifest_export_error
-    from orchestrator.app.objects.recovery_apply import recovery_error
-    from orchestrator.core.objects.recovery import RecoveryOutcome
-    from orchestrator.core.report.recovery import recovery_json, recovery_lines, recovery_result_lines
-
-    address, name = session.snapshot.address, session.cluster_name
-    print_replay(session.snapshot, session.reporter)
-    if session.snapshot.point_options:  # a follow-up command recovers from the same moment
-        base = ("--snapshot", address) if session.snapshot.replay else ()  # by then, `latest` may be newer
-        point = (*base, *session.snapshot.point_options)
-        arguments = replace(arguments, common_options=(*arguments.common_options, *point))
-
-    def plan_lines(recovery: RecoveryPlan) -> tuple[tuple[str, str], ...]:
-        return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, arguments))
-
-    async def confirm(recovery: RecoveryPlan) -> None:
-        with session.reporter.suspended():
-            print_pairs(stderr_console(), plan_lines(recovery))
-            await confirm_name(name, arguments.confirm)
-
-    is_preview = arguments.dry_run or arguments.as_yaml
-    recovery, outcome = await session.recover(arguments.selection, None if is_preview else confirm)
-    if arguments.as_yaml:
-        with session.reporter.suspended():
-            print_pairs(stderr_console(), plan_lines(recovery))
-            _print_manifests(recovery, secrets=arguments.show_secrets)
-        if error := manifest_export_error(recovery):
-            raise error
-        return
-    if arguments.as_json:
-        print_json(
-            recovery_json(address, name, recovery, outcome).model_copy(update={"replay": session.snapshot.replay})
-        )
-    elif outcome is None:
-        print_pairs(stdout_console(), plan_lines(recovery))
-    else:
-        hints = () if recovery.missing_dependencies else _hint_lines(recovery, arguments)
-        print_pairs(stdout_console(), (*recovery_result_lines(recovery, outcome), *hints))
-    missing_objects_step = (
-        next(iter(_follow_up_commands(recovery, arguments).values())) if recovery.missing_dependencies else None
-    )
-    if not arguments.dry_run and (
-        error := recovery_error(recovery, outcome or RecoveryOutcome({}), missing_objects_step)
-    ):
-        raise error
-
-
-def _follow_up_commands(recovery: RecoveryPlan, arguments: _Arguments) -> dict[str, NextStep]:
-    """Return the commands that recover related objects, keyed by a description of those objects."""
-    from orchestrator.core.report.recovery import further_recoveries
-
-    return {
-        subject: suggest_external("orchestrator", "recover", *what, *arguments.common_options)
-        for subject, what in further_recoveries(recovery)
-    }
-
-
-def _hint_lines(recovery: RecoveryPlan, arguments: _Arguments) -> list[tuple[str, str]]:
-    """Return the labelled output lines that suggest the follow-up commands."""
-    commands_by_subject = _follow_up_commands(recovery, arguments).items()
-    return [
-        row
-        for subject, step in commands_by_subject
-        for row in (("then", f"recover {subject}:"), ("", step.to_shell("")))
-    ]
-
-
-def _print_manifests(recovery: RecoveryPlan, *, secrets: bool) -> None:
-    """Print YAML manifests of the objects that the cluster lacks, for `kubectl apply` or Git.
-
-    Warn about what a manifest cannot do, such as setting an owner reference or rebinding a released volume.
-    """
-    from orchestrator.adapters.config.yaml import write_yaml
-    from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction
-
-    manifests = []
-    for item in recovery.items_to_write:
-        if item.action is RecoveryAction.RECONNECT and item.key.resource == VOLUMES:
-            warn(f"volume {item.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
-        elif item.key.resource == "secrets" and item.action is RecoveryAction.CREATE and not secrets:
-            warn(f"Secret {item.key.full_name} left out: add --show-secrets")
-        elif item.action is RecoveryAction.CREATE:
-            manifests.append(dict(item.value))
-        if item.pending_owners or (item.action is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
-            warn(f"{item.key.resource} {item.key.full_name} lacks its owner reference: run this without -o to set it")
-    print("---\n".join(map(write_yaml, manifests)), end="", flush=True)

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import sys
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.check_tables import print_check
+from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.adapters.screen.run_tables import print_result
+from orchestrator.app.replay.snapshot import Confirmation
+from orchestrator.app.restore import commands as use_cases
+from orchestrator.app.restore.planning import PlanRequest
+from orchestrator.app.restore.saved_plan import read_plan
+from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import fail, print_dry_run, print_json, print_run_result, run_command
-from orchestrator.cli.replay import connect_with_snapshot_at, replay_request
-from orchestrator.cli.session import connect, with_optional_snapshot
-from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
-
-if TYPE_CHECKING:
-    from orchestrator.app.replay.snapshot import ReplayRequest
-    from orchestrator.core.model.plan import Plan
+from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -46,32 +46,11 @@ def check(
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
-    from orchestrator.adapters.screen.check_tables import print_findings
-    from orchestrator.adapters.screen.layout import print_next_command, print_text
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.restore.diagnosis import diagnose_cluster
-
-    async def work() -> None:
-        connection = connect(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_optional_snapshot(options.optional_snapshot(snapshot, place), connection) as (cluster, source):
-            checked, diagnosis = await diagnose_cluster(
-                cluster, source, frozenset(override or ()), take_over, identity, compare_data=compare_data
-            )
-            hosts = (*checked.observation.facts_by_host, *checked.observation.unreachable)
-            next_command = diagnosis.command.to_shell(str(inventory), sys.argv[1:])
-            with cluster.reporter.suspended():
-                if as_json:
-                    from orchestrator.core.report.json_output import check_json
-
-                    print_json(check_json(checked.findings, hosts, diagnosis.sentence, next_command))
-                else:
-                    print_findings(stdout_console(), checked.findings, hosts)
-                    print_text(stdout_console(), diagnosis.sentence, "diagnosis: ")
-            checked.require_passed(cluster.inventory, take_over, diagnosis.command)
-        if not as_json:
-            print_next_command(stdout_console(), next_command)
-
-    run_command(work, inventory)
+    typed = options.optional_snapshot(snapshot, place)
+    source = SnapshotRequest.parse(typed, identity) if typed else None
+    request = use_cases.CheckRequest(source, frozenset(override or ()), take_over, compare_data)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
+    show(run_command(use_cases.check, request, session), session, as_json, print_check)
 
 
 @commands.command()
@@ -110,54 +89,16 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
-    from orchestrator.app.restore import planning, saved_plan
-
-    async def work() -> None:
-        if runbook and at:
-            raise UsageError(
-                "--runbook does not work with --at: write a snapshot with `snapshot replay`, and plan from that file"
-            )
-        connection = connect(inventory, quiet=quiet, without=without, gone=gone)
-        request = _restore_replay_request(at, wal, etcd, override)
-        async with connect_with_snapshot_at(
-            options.required_snapshot("plan", snapshot, place), request, connection
-        ) as (
-            cluster,
-            source,
-        ):
-            make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
-            planned = await make(cluster, source, frozenset(override or ()), inventory)
-        restore_plan = planned.plan
-        if out:
-            saved_plan.write_plan(restore_plan, out)
-        if runbook:
-            saved_plan.write_runbook(restore_plan, runbook)
-        next_step = (
-            suggest_external("orchestrator", "apply", str(out), *_identity_options(identity))
-            if out
-            else _restore_command(restore_plan, source.address, identity)
-        )
-        if as_json:
-            from orchestrator.core.report.json_output import plan_json
-
-            print_json(plan_json(restore_plan, planned.rows))
-        else:
-            from orchestrator.adapters.screen.plan_tables import print_plan
-            from orchestrator.adapters.screen.reporters import stdout_console
-
-            next_command, rows = next_step.to_shell(str(inventory)), planned.rows if diff else ()
-            print_plan(
-                stdout_console(),
-                restore_plan,
-                verbose=verbose,
-                brief=summary,
-                next_command=next_command,
-                resource_costs=rows,
-            )
-        if detailed_exitcode:
-            raise typer.Exit(2)
-
-    run_command(work, inventory)
+    typed, overrides = options.required_snapshot("plan", snapshot, place), frozenset(override or ())
+    source = SnapshotRequest.parse(
+        typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
+    )
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
+    request = use_cases.PreviewRequest(wanted, out, runbook, summary)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, without=without, gone=gone)
+    show(run_command(use_cases.preview_restore, request, session), session, as_json, print_plan)
+    if detailed_exitcode:
+        raise typer.Exit(2)
 
 
 @commands.command()
@@ -192,38 +133,23 @@ def restore(
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
-    from orchestrator.app.restore import planning
-    from orchestrator.app.runs import execute
-
-    async def work() -> None:
-        connection = connect(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        request = _restore_replay_request(at, wal, etcd, override)
-        async with connect_with_snapshot_at(
-            options.required_snapshot("restore", snapshot, place), request, connection
-        ) as (
-            cluster,
-            source,
-        ):
-            make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
-            planned = await make(cluster, source, frozenset(override or ()), inventory)
-            restore_plan, costs = planned.plan, planned.rows if diff else ()
-            if dry_run:
-                next_step = _restore_command(restore_plan, source.address, identity)
-                with cluster.reporter.suspended():
-                    print_dry_run(restore_plan, next_step, inventory, as_json, verbose, costs)
-                return
-            await confirm_plan(cluster, restore_plan, confirm, verbose, costs)
-            await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
-            completed = await execute.run_plan(
-                cluster,
-                restore_plan,
-                snapshot=source.path,
-                answers=options.confirmation_flags(volumes_done),
-                limit=limit_rate,
-            )
-        print_run_result(completed, inventory, as_json=as_json)
-
-    run_command(work, inventory)
+    typed, overrides = options.required_snapshot("restore", snapshot, place), frozenset(override or ())
+    source = SnapshotRequest.parse(
+        typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
+    )
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
+    request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity), dry_run)
+    session = Session(
+        inventory,
+        host_timeout=host_timeout,
+        quiet=quiet,
+        verbose=verbose,
+        confirm=confirm,
+        without=without,
+        gone=gone,
+        destroyed=destroyed,
+    )
+    show(run_command(use_cases.restore, request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -244,56 +170,17 @@ def apply(
 
     Example: orchestrator apply restore.plan --confirm prod-1
     """
-    from orchestrator.app.restore import saved_plan
-    from orchestrator.app.runs import execute
-
-    async def work() -> None:
-        async with connect(
-            inventory or restore_plan.inventory,
-            quiet=quiet,
-            without=without,
-            gone=restore_plan.inventory.gone,
-            confirm=confirm,
-        ) as cluster:
-            await saved_plan.refuse_stale_plan(cluster, restore_plan)
-            await confirm_plan(cluster, restore_plan, confirm, verbose)
-            await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
-            completed = await execute.run_plan(
-                cluster, restore_plan, answers=options.confirmation_flags(volumes_done), limit=limit_rate
-            )
-        print_run_result(completed, inventory_path, as_json=as_json)
-
-    try:
-        restore_plan = saved_plan.read_plan(planfile)
-    except UsageError as error:
-        fail(error, inventory)
-    without = [host.name for host in (*restore_plan.inventory.left_out, *restore_plan.inventory.skipped)]
-    inventory_path = inventory or Path(restore_plan.inventory_path)
-    run_command(work, inventory_path)
-
-
-def _restore_replay_request(
-    at: str, wal: list[Path] | None, etcd: Path | None, overrides: list[str] | None
-) -> ReplayRequest | None:
-    """Return the request for `--at`. The snapshot will replace the cluster's data, so a real etcd must check it."""
-    if not (request := replay_request(at, wal, overrides=overrides)):
-        return None
-    from dataclasses import replace
-
-    from orchestrator.app.replay.snapshot import Confirmation
-
-    return replace(request, confirmation=Confirmation.REQUIRED, etcd=etcd)
-
-
-def _restore_command(restore_plan: Plan, snapshot: str, identity: Path | None) -> NextStep:
-    """Return the `restore` command that has the same options as the plan."""
-    from orchestrator.app.restore.planning import selection_options, strategy_options
-
-    extra = selection_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
-    extra += restore_plan.replay_options
-    extra += strategy_options(restore_plan.strategy, restore_plan.tool)
-    return suggest_command("restore", *extra, *_identity_options(identity))
-
-
-def _identity_options(identity: Path | None) -> list[str]:
-    return ["--identity", str(identity)] if identity else []
+    saved = read_plan(planfile)
+    request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity))
+    session = Session(
+        inventory or Path(saved.inventory_path),
+        declared=None if inventory else saved.inventory,
+        host_timeout=host_timeout,
+        quiet=quiet,
+        verbose=verbose,
+        confirm=confirm,
+        without=[host.name for host in (*saved.inventory.left_out, *saved.inventory.skipped)],
+        gone=saved.inventory.gone,
+        destroyed=destroyed,
+    )
+    show(run_command(use_cases.apply, request, session), session, as_json, print_result)

@@ -6,11 +6,14 @@ from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.run_tables import print_result
+from orchestrator.app.restore import join as joining
+from orchestrator.app.runs import execute
+from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import complete, options
-from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_dry_run, print_run_result, run_command
-from orchestrator.cli.session import connect, with_optional_snapshot
-from orchestrator.errors import suggest_command
+from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -38,24 +41,19 @@ def resume(
 
     Example: orchestrator resume -i cluster.yml
     """
-    from orchestrator.app.runs import execute
-
-    async def work() -> None:
-        connection = connect(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
-        async with with_optional_snapshot(snapshot, connection) as (cluster, source):
-            await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-            path = source.path if source else None
-            completed = await execute.resume(
-                cluster,
-                run,
-                snapshot=path,
-                answers=options.confirmation_flags(volumes_done),
-                limit=limit_rate,
-                confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose),
-            )
-        print_run_result(completed, inventory, as_json=as_json)
-
-    run_command(work, inventory)
+    source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
+    request = execute.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity))
+    session = Session(
+        inventory,
+        host_timeout=host_timeout,
+        quiet=quiet,
+        verbose=verbose,
+        confirm=confirm,
+        without=without,
+        late=late,
+        destroyed=destroyed,
+    )
+    show(run_command(execute.resume, request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -85,17 +83,16 @@ def restart_workers(
 
     Example: orchestrator restart-workers -i cluster.yml
     """
-    from orchestrator.app.runs import execute
-
-    async def work() -> None:
-        async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
-            await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-            completed = await execute.restart_workers(
-                cluster, restart, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
-            )
-        print_run_result(completed, inventory, as_json=as_json)
-
-    run_command(work, inventory)
+    session = Session(
+        inventory,
+        host_timeout=host_timeout,
+        quiet=quiet,
+        verbose=verbose,
+        confirm=confirm,
+        without=without,
+        destroyed=destroyed,
+    )
+    show(run_command(execute.restart_workers, restart, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -120,23 +117,9 @@ def join(
 
     Example: orchestrator join master-2 -i cluster.yml
     """
-    from orchestrator.app.restore import join as joining
-    from orchestrator.app.runs import execute
-
-    async def work() -> None:
-        completed = None
-        async with connect(inventory, quiet=quiet, confirm=confirm, master=host) as cluster:
-            plan = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
-            if not dry_run:
-                await confirm_plan(cluster, plan, confirm, verbose)
-                completed = await execute.run_plan(cluster, plan)
-                await joining.report_agent_result(cluster, plan, host)
-        if completed:
-            print_run_result(completed, inventory, as_json=as_json)
-        else:
-            print_dry_run(plan, suggest_command("join", host), inventory, as_json, verbose)
-
-    run_command(work, inventory)
+    request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
+    show(run_command(joining.join, request, session), session, as_json, print_result)
 
 
 commands.command(

@@ -1,4 +1,4 @@
-"""The `salvage` command, which builds a snapshot from a master's data directory."""
+"""The commands for masters that have lost their data or their files: `salvage` and `put-back`."""
 
 from __future__ import annotations
 
@@ -7,10 +7,16 @@ from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.snapshot_tables import print_put_back
+from orchestrator.app.backups import salvage as salvaging
+from orchestrator.app.replay.snapshot import Confirmation
+from orchestrator.app.restore import put_back as putting_back
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import print_json, run_command
-from orchestrator.cli.session import connect
-from orchestrator.errors import UsageError, suggest_command
+from orchestrator.cli.exit import run_command, show
+from orchestrator.core.backups.locations import LATEST
+from orchestrator.core.report.backups import PutBackPlan
 
 commands = typer.Typer()
 
@@ -27,6 +33,7 @@ def salvage(
         typer.Option("--snapshot", metavar="LOCATION", help="Backup to roll forward if all databases are damaged."),
     ] = None,
     etcd: options.Etcd = None,
+    override: options.Unhashed = "",
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -39,47 +46,47 @@ def salvage(
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
+    backup = SnapshotRequest.parse(
+        snapshot or LATEST, identity, "end", overrides=(override,), confirmation=Confirmation.REQUIRED, etcd=etcd
+    )
+    request = salvaging.SalvageRequest(to, backup, bool(snapshot), only, etcd)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
+    show(run_command(salvaging.salvage, request, session), session, as_json)
 
-    async def work() -> None:
-        from orchestrator.app.backups import salvage as salvaging
 
-        if to.suffix != ".db":
-            raise UsageError(f"the name of the file must end in .db: {to}")
-        if to.exists():
-            raise UsageError(f"{to} already exists: choose another name")
-        if etcd and not etcd.is_file():
-            raise UsageError(f"--etcd {etcd} is not a file")
-        async with connect(inventory, quiet=quiet, master=only or "") as cluster:
-            result = await salvaging.salvage(cluster, to, only, etcd, snapshot)
-        if as_json:
-            from orchestrator.core.report.json_output import salvage_json
+@commands.command()
+def put_back(
+    inventory: options.Inventory,
+    archive: Annotated[
+        str, typer.Option("--from", metavar=options.LOCATION, help="Archive made by `backup --with-secrets`.")
+    ],
+    identity: options.Identity = None,
+    dry_run: options.DryRun = False,
+    without: options.Without = None,
+    confirm: options.Confirm = None,
+    host_timeout: options.HostTimeout = "",
+    as_json: options.Json = False,
+    verbose: options.Verbose = 0,
+    quiet: options.Quiet = False,
+) -> None:
+    """Restore the masters' certificates and keys from an archive.
 
-            print_json(
-                salvage_json(
-                    str(result.path),
-                    result.metadata,
-                    result.candidates,
-                    result.failed,
-                    result.unreachable,
-                    result.replay,
-                )
-            )
-        else:
-            from orchestrator.adapters.screen.layout import print_pairs
-            from orchestrator.adapters.screen.reporters import stdout_console
-            from orchestrator.core.backups.salvage import salvage_lines
-            from orchestrator.core.report.replay import replay_lines
+    Also restores their configuration files. First shows which files differ. Does not start or stop any service.
 
-            lines = salvage_lines(
-                str(result.path),
-                result.metadata,
-                result.candidates,
-                result.failed,
-                result.unreachable,
-                is_replayed=bool(result.replay),
-            )
-            lines += replay_lines(result.replay) if result.replay else ()
-            next_command = suggest_command("plan", "--snapshot", str(result.path)).to_shell(str(inventory))
-            print_pairs(stdout_console(), (*lines, ("next", next_command)))
+    Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
+    """
+    session = Session(
+        inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm, without=without
+    )
 
-    run_command(work, inventory)
+    def preview(planned: PutBackPlan) -> None:
+        if not as_json:
+            show(planned, session, as_json, print_put_back)
+
+    result = run_command(
+        putting_back.put_back, putting_back.PutBackRequest(archive, identity, dry_run, preview), session
+    )
+    if isinstance(result, PutBackPlan):
+        show(result, session, as_json, print_put_back)
+    else:
+        show(result, session, as_json)

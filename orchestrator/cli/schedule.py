@@ -7,11 +7,18 @@ from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.layout import print_lines
+from orchestrator.adapters.screen.reporters import stdout_console
+from orchestrator.adapters.screen.snapshot_tables import print_schedule_change
+from orchestrator.adapters.stores.age import read_public_keys
+from orchestrator.app.backups import schedules
+from orchestrator.app.session.session import Session
 from orchestrator.cli import options
-from orchestrator.cli.confirm import confirm_plan
-from orchestrator.cli.exit import print_json, print_run_result, run_command
-from orchestrator.cli.session import connect
-from orchestrator.errors import OrchestratorError, UsageError
+from orchestrator.cli.exit import run_command, show
+from orchestrator.core.backups.schedules import ScheduleSettings, parse_period, parse_unit
+from orchestrator.core.inventory.values import validate_host_path
+from orchestrator.core.report.backups import ScheduleChange
+from orchestrator.errors import UsageError
 
 
 def schedule(
@@ -51,42 +58,26 @@ def schedule(
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
-    from orchestrator.adapters.screen.layout import print_lines
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.adapters.stores.age import read_public_keys
-    from orchestrator.app.backups import schedules
-    from orchestrator.app.runs import execute
-    from orchestrator.core.backups.schedules import ScheduleSettings, backup_directory, parse_period, parse_unit
+    if folder:
+        _check_directory(folder)
+    unit = parse_unit(on_failure) if on_failure else ""
+    if verify and encrypt_to:
+        raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
+    period, keys = parse_period(every), read_public_keys(encrypt_to or ())
+    verify_s = parse_period(verify, weekly=True) if verify else 0
+    settings = ScheduleSettings(period, on, folder, keep, keep_days, unit, keys, verify_s, wal)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
 
-    async def work() -> None:
-        if folder:
-            _check_directory(folder)
-        unit = parse_unit(on_failure) if on_failure else ""
-        if verify and encrypt_to:
-            raise UsageError(
-                "--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`"
-            )
-        completed, period, keys = None, parse_period(every), read_public_keys(encrypt_to or ())
-        verify_s = parse_period(verify, weekly=True) if verify else 0
-        async with connect(inventory, quiet=quiet) as cluster:
-            directory = backup_directory(cluster.inventory.cluster, folder)
-            terms = ScheduleSettings(period, on, directory, keep, keep_days, unit, keys, verify_s, wal)
-            planned = await schedules.plan_schedule(cluster, None if remove else terms, inventory)
-            if not as_json:
-                print_lines(stdout_console(), planned.diffs)
-            if planned.plan and not dry_run:
-                await confirm_plan(cluster, planned.plan, confirm, verbose)
-                completed = await execute.run_plan(cluster, planned.plan)
-        if completed:
-            print_run_result(completed, inventory, as_json=as_json)
-        elif as_json:
-            from orchestrator.core.report.json_output import schedule_json
+    def preview(change: ScheduleChange) -> None:
+        if not as_json:
+            show(change, session, as_json, print_schedule_change)
 
-            print_json(schedule_json(planned.diffs))
-        elif not planned.plan:
-            print_lines(stdout_console(), ("nothing to change: the schedule is already in place",))
-
-    run_command(work, inventory)
+    request = schedules.ScheduleRequest(None if remove else settings, dry_run, preview)
+    result = run_command(schedules.schedule_backups, request, session)
+    if isinstance(result, ScheduleChange):
+        show(result, session, as_json, print_schedule_change)
+    else:
+        show(result, session, as_json)
 
 
 def status(
@@ -111,52 +102,18 @@ def status(
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
-    from orchestrator.adapters.screen.layout import print_lines, print_pairs
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.backups import schedules
-    from orchestrator.app.sources.schedules import query_schedules
-    from orchestrator.core.backups import schedule_status
-    from orchestrator.core.text import parse_seconds
-
-    async def work() -> None:
-        try:
-            await report_status()
-        except OrchestratorError as error:
-            if not nagios:
-                raise
-            reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
-            print_lines(stdout_console(), (f"ETCD BACKUP UNKNOWN - {reason}",))
-            raise typer.Exit(3) from error
-
-    async def report_status() -> None:
-        async with connect(inventory, quiet=quiet or nagios) as cluster:
-            schedules_by_host, unreachable = await query_schedules(cluster)
-            name = cluster.inventory.cluster
-        statuses = schedule_status.backup_statuses(schedules_by_host.values())
-        if prometheus:
-            is_up = {host.name: host.name in schedules_by_host for host in cluster.inventory.masters}
-            schedules.write_metrics(prometheus, schedule_status.prometheus_metrics(name, statuses, is_up))
-        if nagios:
-            warn_s, critical_s = parse_seconds(warn_after), parse_seconds(critical_after)
-            result = schedule_status.nagios_result(
-                statuses, unreachable, warn_after_s=warn_s, critical_after_s=critical_s
-            )
-            print_lines(stdout_console(), (result.line,))
-            raise typer.Exit(result.code)
-        if as_json:
-            from orchestrator.core.report.json_output import backup_status_json
-
-            print_json(backup_status_json(statuses, unreachable))
-        else:
-            print_pairs(stdout_console(), schedule_status.status_lines(statuses, unreachable))
-
-    run_command(work, inventory)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios)
+    if not nagios:
+        show(run_command(schedules.read_schedule_status, prometheus, session), session, as_json)
+        return
+    request = schedules.NagiosRequest(warn_after, critical_after, prometheus)
+    result = run_command(schedules.judge_for_nagios, request, session)
+    print_lines(stdout_console(), (result.line,))
+    raise typer.Exit(result.code)
 
 
 def _check_directory(directory: str) -> None:
     """Raise UsageError for a path with characters that are special in a systemd unit or in a shell."""
-    from orchestrator.core.inventory.values import validate_host_path
-
     try:
         validate_host_path(directory)
     except ValueError as error:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from typing import Annotated
 
 import typer
 
-from orchestrator.cli.exit import run_command
+from orchestrator.app.schemas import schemas
 from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer()
@@ -14,8 +15,6 @@ commands = typer.Typer()
 
 def schema_names() -> list[str]:
     """Return the names of all schemas, for shell completion."""
-    from orchestrator.app.schemas import schemas
-
     return sorted(schemas())
 
 
@@ -31,18 +30,10 @@ def schema(
 
     Example: orchestrator schema inventory > inventory.schema.json
     """
-
-    async def work() -> None:
-        import json
-
-        from orchestrator.app.schemas import schemas
-
-        builders = schemas()
-        if name not in builders:
-            raise UsageError(
-                f"unknown schema {name!r} (expected one of: {', '.join(sorted(builders))})",
-                suggest_external("orchestrator", "schema", "--help"),
-            )
-        print(json.dumps(builders[name](), indent=2, sort_keys=True), flush=True)
-
-    run_command(work)
+    builders = schemas()
+    if name not in builders:
+        raise UsageError(
+            f"unknown schema {name!r} (expected one of: {', '.join(sorted(builders))})",
+            suggest_external("orchestrator", "schema", "--help"),
+        )
+    print(json.dumps(builders[name](), indent=2, sort_keys=True), flush=True)

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-import time
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from orchestrator.cli import objects, options, replay
-from orchestrator.cli.exit import print_json, run_sync_command
+from orchestrator.adapters.screen.snapshot_tables import print_inspection, print_verification
+from orchestrator.app.objects import inspection
+from orchestrator.app.replay.snapshot import Confirmation
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.cli import objects, options
+from orchestrator.cli.exit import run_command, show
 from orchestrator.cli.groups import CommandGroup
-from orchestrator.cli.session import open_standalone_snapshot
-from orchestrator.errors import RefusedError
 
 commands = typer.Typer(
     name="snapshot",
@@ -36,26 +39,9 @@ def verify(
 
     Example: orchestrator snapshot verify backup.db
     """
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.objects import inspection
-
-    def work() -> None:
-        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
-            verification = inspection.verify_file(source, reporter)
-        if as_json:
-            from orchestrator.core.backups.inspection import verification_json
-
-            print_json(verification_json(verification))
-        else:
-            from orchestrator.adapters.screen.snapshot_tables import print_verification
-
-            print_verification(stdout_console(), verification)
-        if not verification.is_whole:
-            raise RefusedError(
-                f"{file} is damaged or incomplete: take another backup, or copy this one again from where it was saved"
-            )
-
-    run_sync_command(work)
+    request = SnapshotRequest.parse(file, identity)
+    session = Session.for_files(inventory, quiet=quiet)
+    show(run_command(inspection.verify, request, session), session, as_json, print_verification)
 
 
 @commands.command("inspect")
@@ -79,26 +65,44 @@ def inspect(
 
     Example: orchestrator snapshot inspect backup.db --json
     """
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.objects import inspection
-
-    def work() -> None:
-        with open_standalone_snapshot(file, inventory, quiet=quiet) as (source, reporter):
-            details = inspection.inspect_file(
-                source, reporter, initial_cluster=initial_cluster, token=token, bump=bump_revision
-            )
-        if as_json:
-            print_json(details)
-        else:
-            from orchestrator.adapters.screen.snapshot_tables import print_inspection
-
-            print_inspection(stdout_console(), details, time.time())
-
-    run_sync_command(work)
+    request = inspection.InspectRequest(SnapshotRequest.parse(file, identity), initial_cluster, token, bump_revision)
+    session = Session.for_files(inventory, quiet=quiet)
+    show(run_command(inspection.inspect, request, session), session, as_json, print_inspection)
 
 
 commands.command(
     "status", help="An alias of `inspect`, named as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
 )(inspect)
 commands.add_typer(objects.commands)
-commands.add_typer(replay.commands)
+
+
+@commands.command("replay")
+def replay(
+    base: Annotated[str, typer.Argument(metavar="BASE", help="The base snapshot, in any form that `restore` accepts.")],
+    at: Annotated[str, typer.Option("--at", metavar="POINT", help="Revision, time, end, before:KIND/NAME.")],
+    to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create.")],
+    inventory: options.OptionalInventory = None,
+    wal: options.Wal = None,
+    etcd: options.Etcd = None,
+    override: options.Unhashed = "",
+    identity: options.Identity = None,
+    host_timeout: options.HostTimeout = "",
+    as_json: options.Json = False,
+    quiet: options.Quiet = False,
+) -> None:
+    """Make a snapshot of any moment from an older one and etcd's WAL.
+
+    The result is exact, or the command refuses. If a real etcd is available here or on a master, it
+    replays the same log to confirm the result.
+
+    Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db
+    """
+    source = SnapshotRequest.parse(
+        base, identity, at, wal, overrides=(override,), confirmation=Confirmation.IF_POSSIBLE, etcd=etcd
+    )
+    request = inspection.SaveRequest(source, to)
+    # With an inventory, a master's etcd can confirm the replay even if the base and the WAL are local files.
+    session = Session(
+        inventory, host_timeout=host_timeout, quiet=quiet, workers_later=True, needs_hosts=bool(inventory)
+    )
+    show(run_command(inspection.save_replay, request, session), session, as_json)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import os
 import sys
-from typing import TextIO
+from typing import NoReturn, TextIO
 
 
 class _PipeTolerantFile(io.FileIO):
@@ -56,3 +56,17 @@ def _reopen(fd: int, stream: TextIO | None) -> TextIO:
         errors=stream.errors if stream else "replace",
         line_buffering=fd == 2 or raw.isatty(),
     )
+
+
+def flush_and_exit(code: int | str) -> NoReturn:
+    """Exit with this code, even if the terminal is gone and buffered output cannot be written.
+
+    Python replaces the exit code with 120 if its final flush fails. To prevent that, a failing stream is redirected to
+    the null device, as the documentation of the `signal` module recommends.
+    """
+    for stream in (sys.stdout, sys.stderr):
+        try:
+            stream.flush()
+        except OSError:
+            os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
+    raise SystemExit(code)

@@ -1,25 +1,22 @@
 """The `abort`, `rollback`, `finish` and `unlock` commands, which undo or close a run.
 
-A run is the execution of one plan, such as a restore. The four commands share one implementation, because only their
-own plans differ.
+The four commands share one implementation, because only their plans differ.
 """
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Annotated
+from collections.abc import Callable
+from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.run_tables import print_result
+from orchestrator.app.restore.undo import UndoKind, UndoRequest, undo_run
+from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.session.session import Session
 from orchestrator.cli import complete, options
-from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_dry_run, print_run_result, run_command
-from orchestrator.cli.session import connect
-from orchestrator.errors import NextStep, suggest_command
-
-if TYPE_CHECKING:
-    from orchestrator.app.restore.undo import PlannedUndo, UndoKind
+from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 HELP_BY_COMMAND: dict[UndoKind, str] = {
@@ -56,22 +53,17 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         verbose: options.Verbose = 0,
         quiet: options.Quiet = False,
     ) -> None:
-        from orchestrator.app.restore import undo as undoing
-
-        async def work() -> None:
-            completed = None
-            async with connect(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
-                planned = await undoing.plan_undo(cluster, kind, run, frozenset(override or ()))
-                if not dry_run:
-                    await confirm_plan(cluster, planned.plan, confirm, verbose)
-                    await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-                    completed = await undoing.execute_undo(planned, answers=options.confirmation_flags(volumes_done))
-            if completed:
-                print_run_result(completed, inventory, as_json=as_json)
-            else:
-                print_dry_run(planned.plan, _real_run_command(planned, run, without or ()), inventory, as_json, verbose)
-
-        run_command(work, inventory)
+        request = UndoRequest(kind, run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
+        session = Session(
+            inventory,
+            host_timeout=host_timeout,
+            quiet=quiet,
+            verbose=verbose,
+            confirm=confirm,
+            without=without,
+            destroyed=destroyed,
+        )
+        show(run_command(undo_run, request, session), session, as_json, print_result)
 
     command.__signature__ = _signature(command, kind)  # type: ignore[attr-defined]
     return command
@@ -89,15 +81,6 @@ def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signatur
     if kind != "rollback":
         del parameters["override"]
     return signature.replace(parameters=list(parameters.values()))
-
-
-def _real_run_command(undoing: PlannedUndo, run: str | None, without: Sequence[str]) -> NextStep:
-    """Return the command to suggest after `--dry-run`, which executes the plan that was shown."""
-    flags = [word for name in undoing.plan.overrides for word in ("--override", name)]
-    flags += [word for name in without for word in ("--without", name)]
-    # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. An id would change the plan.
-    named = () if undoing.other_runs and not run else (undoing.plan.undoes,)
-    return suggest_command(undoing.kind, *named, *flags)
 
 
 for _kind, _summary in HELP_BY_COMMAND.items():

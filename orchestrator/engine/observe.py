@@ -66,6 +66,14 @@ class Observation:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class KnownFacts:
+    """What each host has already answered to one command, with and without the facts of its etcd member."""
+
+    whole: dict[str, HostFacts | Output] = field(default_factory=dict)
+    without_member: dict[str, HostFacts | Output] = field(default_factory=dict)
+
+
 async def observe(
     inventory: Inventory,
     connections: Connections,
@@ -73,11 +81,22 @@ async def observe(
     scripts: Mapping[str, str],
     clock: WallClock,
     only: Collection[str] | None = None,
+    *,
+    known: KnownFacts | None = None,
+    with_members: bool = True,
 ) -> Observation:
     """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``."""
     names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
-    results = await asyncio.gather(*(_gather_facts(host, connections, distro, scripts, clock) for host in hosts))
+    answers = known or KnownFacts()
+
+    async def facts_of(host: Host) -> HostFacts | Output:
+        store = answers.whole if with_members or host.name in answers.whole else answers.without_member
+        if host.name not in store:
+            store[host.name] = await _gather_facts(host, connections, distro, scripts, clock, with_member=with_members)
+        return store[host.name]
+
+    results = await asyncio.gather(*map(facts_of, hosts))
     facts_by_host: dict[str, HostFacts] = {}
     unreachable: dict[str, Output] = {}
     for host, result in zip(hosts, results, strict=True):
@@ -142,7 +161,13 @@ def _with_host_prefix(host: str, detail: str) -> str:
 
 
 async def _gather_facts(
-    host: Host, connections: Connections, distro: Distro, scripts: Mapping[str, str], clock: WallClock
+    host: Host,
+    connections: Connections,
+    distro: Distro,
+    scripts: Mapping[str, str],
+    clock: WallClock,
+    *,
+    with_member: bool,
 ) -> HostFacts | Output:
     """Return the facts of one host, or the failed output if they cannot be gathered."""
     if host.name in connections.failures:
@@ -155,7 +180,7 @@ async def _gather_facts(
     if output.exit_code != 0 or not facts:
         return _as_failure(output)
     host_facts = distro.read_host(host, facts, _clock_offset_s(facts, before, clock.time()))
-    volume_script = distro.volume_query(host, host_facts) if host.role is not Role.WORKER else None
+    volume_script = distro.volume_query(host, host_facts) if with_member and host.role is not Role.WORKER else None
     if volume_script is None:
         return host_facts
     output = await remote.query(volume_script.command(scripts[volume_script.file]))

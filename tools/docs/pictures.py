@@ -22,7 +22,8 @@ from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.run_status import RunStatus, summarize_status
 from orchestrator.core.runs.timeline import Event, find_outage, to_unix_time
 from orchestrator.errors import suggest_command
 from tests.support.browser import chromium
@@ -60,7 +61,7 @@ def draw_status(plan: Plan, events: Sequence[Event]) -> None:
     claims = dict.fromkeys(plan.masters, claim)
     console = terminal()
     run_outlook = summarize_status(plan, records, claims, "", find_outage(plan, first), now_s)
-    print_status(console, plan, records, claims, INVENTORY, run_outlook)
+    print_status(console, RunStatus(plan, records, claims, run_outlook, inventory=str(INVENTORY)))
     save(console, "status", "status")
 
 
@@ -92,7 +93,7 @@ def draw(directory: Path) -> None:
     events = tuple(read_journal(directory))
     console = terminal()
     next_command = suggest_command("restore", "--snapshot", SNAPSHOT).to_shell(INVENTORY)
-    print_plan(console, plan, brief=True, next_command=next_command)
+    print_plan(console, PlanPreview(plan, brief=True, next_command=next_command))
     save(console, "plan", "plan --snapshot backup.db --summary")
     draw_status(plan, events)
     draw_live(plan, events)

@@ -6,8 +6,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from orchestrator.adapters.stores.age import decrypt_bytes
-from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
+from orchestrator.adapters.stores.age import decrypt_bytes, require_identity
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, list_segments
 from orchestrator.errors import UsageError, suggest_external
@@ -62,16 +61,13 @@ def read_segment_file(path: Path) -> bytes:
         return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES + 1))
 
 
-def unpack_segment(stored: bytes, name: str) -> memoryview:
+def unpack_segment(stored: bytes, name: str, identity: Path | None = None) -> memoryview:
     """Decrypt and decompress a segment as needed. Raises WalError, or UsageError if the secret key is missing."""
     if len(stored) > MAX_SEGMENT_BYTES:  # the read was cut short, which would be mistaken for a torn last write
         raise WalError(f"it has more than {MAX_SEGMENT_BYTES >> 20} MiB")
     if name.endswith(".age"):
-        identity = os.environ.get(IDENTITY_FILE_VARIABLE)
-        if not identity:
-            raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
         try:
-            stored = decrypt_bytes(stored, Path(identity), name)
+            stored = decrypt_bytes(stored, require_identity(identity, name), name)
         except OSError as error:
             raise WalError(f"its encrypted content is damaged: {error}") from error
     if not stored.startswith(b"\x1f\x8b"):

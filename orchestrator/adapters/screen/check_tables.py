@@ -15,13 +15,21 @@ from orchestrator.adapters.screen.layout import (
     print_text,
 )
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.report.findings import CLUSTER_LABEL, findings_footer, format_remedy, group_findings
+from orchestrator.core.report.down import DOWN_LABEL, down_lines
+from orchestrator.core.report.findings import CLUSTER_LABEL, CheckResult, findings_footer, format_remedy, group_findings
 from orchestrator.core.text import printable, strip_controls
 from orchestrator.errors import OrchestratorError
 
 MIN_FINDING_TEXT_WIDTH = 70
 """A finding's text is printed beside the host and check names only if this many columns remain for it."""
 _SEVERITY_STYLES = {Severity.BLOCK: "bold red", Severity.WARN: "yellow", Severity.INFO: "cyan"}
+
+
+def print_check(console: Console, result: CheckResult) -> None:
+    print_findings(console, result.findings, result.hosts)
+    print_text(console, result.diagnosis, "diagnosis: ")
+    if not result.error:  # the error suggests the command
+        print_next_command(console, result.next_command)
 
 
 def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequence[str] = ()) -> None:
@@ -54,12 +62,8 @@ def print_finding_rows(console: Console, findings: Iterable[Finding]) -> None:
 
 def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]) -> None:
     """Print the components that a restore has stopped and not yet restarted. ``down`` lists them by host."""
-    if down:
-        # Imported late, because it loads the plan modules, which `orchestrator check` does not need.
-        from orchestrator.core.report.down import DOWN_LABEL, down_lines
-
-        for line in down_lines(down):
-            print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
+    for line in down_lines(down):
+        print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
 
 
 def print_error(console: Console, error: OrchestratorError, next_command: str = "", log: str = "") -> None:

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest
 from textwrap import wrap
-from typing import TYPE_CHECKING
 
 from rich.console import Console
 from rich.text import Text
 
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.text import printable, strip_controls
-
-if TYPE_CHECKING:
-    from orchestrator.core.report.plan import Lines
 
 MAX_COLUMN_WIDTH = 24
 """On a terminal, no column except the last is wider than this many characters."""
@@ -41,6 +38,10 @@ def print_pairs(console: Console, lines: Lines) -> None:
             console.print(Text.assemble((prefix, "dim"), text), soft_wrap=True)
         else:
             print_text(console, text, prefix, "dim")
+
+
+def print_summary(console: Console, summary: Summary) -> None:
+    print_pairs(console, summary.lines())
 
 
 def print_lines(console: Console, lines: Iterable[str]) -> None:

@@ -35,26 +35,10 @@ MIN_STEP_TEXT_WIDTH = 40
 _CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", ChangeKind.DELETED: "green"}
 
 
-def print_plan(
-    console: Console,
-    plan: Plan,
-    *,
-    verbose: int = 0,
-    brief: bool = False,
-    next_command: str = "",
-    resource_costs: Sequence[ResourceCost] = (),
-) -> None:
-    """Print what the plan would do, with the most important parts first.
-
-    Args:
-        console: The console to print on.
-        plan: The plan to print.
-        verbose: With 1, also print every command that the hosts would run. With 2, also print the scripts' text.
-        brief: Print one line per phase instead of the phase's steps.
-        next_command: The command that runs the plan, if any. It is printed last.
-        resource_costs: The changes to each Kubernetes resource since the snapshot. If they are given, every changed
-            object is listed instead of a summary.
-    """
+def print_plan(console: Console, preview: render.PlanPreview) -> None:
+    """Print what the plan would do, with the most important parts first."""
+    plan, verbose, brief, next_command = preview.plan, preview.verbose, preview.brief, preview.next_command
+    resource_costs = preview.rows if preview.lists_objects else ()
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
     print_labelled(console, (*render.subject_lines(plan), *render.summary_lines(plan)))
     if plan.findings:

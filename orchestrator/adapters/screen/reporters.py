@@ -1,7 +1,4 @@
-"""Creates the consoles for a command's output, and chooses the reporter that shows its progress.
-
-Modules are imported on demand, so that a command loads only those that it needs.
-"""
+"""Creates the consoles for a command's output, and chooses the reporter that shows its progress."""
 
 from __future__ import annotations
 
@@ -10,14 +7,14 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
-if TYPE_CHECKING:
-    from rich.console import Console
+from rich.console import Console
 
-    from orchestrator.adapters.screen.live import LiveReporter
-    from orchestrator.adapters.screen.plain import PlainReporter
-    from orchestrator.ports import Clock
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.screen.live import LiveReporter
+from orchestrator.adapters.screen.plain import PlainReporter
+from orchestrator.ports import Clock
 
 UNWRAPPED_WIDTH = 20_000
 """The width in characters of a console that is not a terminal. It is so large that no path or hash is ever split."""
@@ -42,8 +39,6 @@ def make_console(stream: TextIO) -> Console:
 
     Text is wrapped only on a terminal. For any other stream, the COLUMNS variable is ignored.
     """
-    from rich.console import Console
-
     literal_options = {"markup": False, "emoji": False, "highlight": False}
     if stream.isatty():
         return Console(file=stream, **literal_options)  # type: ignore[arg-type]
@@ -109,15 +104,11 @@ def make_reporter(
     """
     if quiet:
         return QuietReporter()
-    from orchestrator.adapters.clock import SystemClock
 
     console = stderr_console()
     clock = SystemClock() if clock is None else clock
     is_terminal = sys.stderr.isatty() if stderr_is_terminal is None else stderr_is_terminal
     if is_terminal and not console.is_dumb_terminal:
-        from orchestrator.adapters.screen.live import LiveReporter
-
         return LiveReporter(console, clock, phases=phases, verbose=verbose)
-    from orchestrator.adapters.screen.plain import PlainReporter
 
     return PlainReporter(sys.stderr, clock, phases=phases, verbose=verbose)

@@ -1,14 +1,12 @@
-"""Prints the status and results of backups and runs. A run is one execution of a plan, such as a restore.
+"""Prints the status and the results of runs.
 
 The texts come from `core/report`; this module only lays them out.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
-from pathlib import Path
-from typing import Any
 
 from rich.console import Console, RenderableType
 from rich.padding import Padding
@@ -20,30 +18,27 @@ from orchestrator.adapters.screen.layout import (
     print_columns,
     print_heading,
     print_labelled,
+    print_lines,
     print_pairs,
     print_rows,
+    print_summary,
     print_text,
 )
-from orchestrator.core.backups.catalog import BackupMetadata
-from orchestrator.core.backups.consistency import ConsistencyResult
-from orchestrator.core.backups.host_files import StoredArchive
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.report import plan as render
-from orchestrator.core.report.backups import archive_lines, backup_lines
 from orchestrator.core.report.evidence import evidence_lines, member_rows, resource_rows, stale_lines
 from orchestrator.core.report.findings import group_hosts_by_message
-from orchestrator.core.report.result import result_lines
-from orchestrator.core.report.run_status import StatusSummary, event_line, holder_lines
-from orchestrator.core.report.runs import kept_data_lines, run_rows
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_status import RunStatus, event_line, holder_lines
+from orchestrator.core.report.runs import RunList, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import RecordsByHost
-from orchestrator.core.runs.past import RunHistory
-from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import join_names, printable, truncate_list
+from orchestrator.errors import suggest_command
 
 _STATE_STYLES = {
     ProgressState.DONE: "green",
@@ -53,25 +48,14 @@ _STATE_STYLES = {
 }
 
 
-def print_result(
-    console: Console,
-    plan: Plan,
-    result: RunResult,
-    total_s: float,
-    inventory: Path | str,
-    served: ApiCheckResult | None = None,
-    report_path: Path | None = None,
-    identity: str = "",
-) -> None:
-    """Print the summary at the end of a run, with the path of its report if there is one.
-
-    ``total_s`` is the duration of the whole command. ``served`` is the result of checking the API servers.
-    ``identity`` is the key file that decrypts backups; the suggested next command may need it.
-    """
-    *lines, last = result_lines(plan, result, total_s, str(inventory), served, identity)
-    if report_path:
-        lines.append(("report", str(report_path)))
-    print_pairs(console, (*lines, last))
+def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:
+    """Print the result of a run, or its plan after `--dry-run`."""
+    if isinstance(run, PlanPreview):
+        print_plan(console, run)
+        return
+    if run.evidence and run.plan.restored:
+        print_evidence(console, run.plan.restored, run.evidence)
+    print_summary(console, run)
 
 
 def print_evidence(console: Console, restored: RestoredState, evidence: Evidence) -> None:
@@ -104,60 +88,48 @@ def _number_table(rows: Iterable[Sequence[str]]) -> RenderableType:
     return Padding(table, (0, 0, 0, 2))
 
 
-def print_status(
-    console: Console,
-    plan: Plan,
-    records: RecordsByHost,
-    claims: Mapping[str, Claim],
-    inventory: Path | str,
-    outlook: StatusSummary,
-    history: Iterable[Mapping[str, Any]] = (),
-    unreachable: Sequence[str] = (),
-) -> None:
-    """Print the status of a run.
-
-    The output starts with ``outlook``: a one-sentence summary and the commands that continue the run. Next come the
-    ``claims``, which show who has locked each master, and the state of each phase and host according to ``records``.
-    The output ends with ``history``, the events of the local journal.
-    """
+def print_status(console: Console, status: RunStatus | RunList) -> None:
+    """Print the state of a run and the commands that continue it, or the recent runs if none is open."""
+    if isinstance(status, RunList):
+        print_runs(console, status)
+        return
+    plan, outlook = status.plan, status.summary
     print_text(console, printable(outlook.sentence), style="bold")
     print_stopped_components(console, outlook.down)
     for number, option in enumerate(outlook.choices):
         label = "  or: " if number else "next: "
-        console.print(Text.assemble((label, "bold"), option.command.to_shell(str(inventory))), soft_wrap=True)
+        console.print(Text.assemble((label, "bold"), option.command.to_shell(status.inventory)), soft_wrap=True)
         print_text(console, option.meaning, " " * 6)
     print_heading(console, f"Run {plan.run}: {plan.kind} of {plan.inventory.cluster}, plan {plan.sha256[:12]}")
-    for line in holder_lines(plan.masters, claims, unreachable):
+    for line in holder_lines(plan.masters, status.claims, status.unreachable):
         print_text(console, line, "  ")
     console.print()
-    print_columns(console, _phase_rows(plan, records))
-    events = [event_line(event) for event in history]
+    print_columns(console, _phase_rows(plan, status.records))
+    events = [event_line(event) for event in status.history if status.shows_history]
     if events:
         print_heading(console, "Journal on this laptop")
         for event in events:
             console.print(Text(f"  {event}"), soft_wrap=True)
 
 
-def print_runs(
-    console: Console,
-    title: str,
-    history: RunHistory,
-    now_s: float,
-    inventory: Path | str,
-    unreachable: Sequence[str] = (),
-) -> None:
-    """Print a title, the runs recorded on the masters, and the commands that can still undo or clean up a run."""
-    console.print(Text(title, style="bold"))
-    if unreachable:
-        print_text(console, join_names(unreachable), "unreachable: ")
+def print_runs(console: Console, runs: RunList) -> None:
+    """Print the runs, and the commands that can still undo or clean up a run."""
+    history = runs.history
+    console.print(Text(runs.title, style="bold"))
+    if runs.unreachable:
+        print_text(console, join_names(runs.unreachable), "unreachable: ")
     if history.runs or history.unreadable:
         console.print()
-        print_rows(console, run_rows(history, now_s))
+        print_rows(console, run_rows(history, runs.now_s))
     for reason in history.unreadable.values():
         print_text(console, reason, "unreadable: ")
     for run in (run for run in history.runs if run.commands):
         print_heading(console, f"{run.plan.run} can still be undone or cleaned up")
-        print_pairs(console, kept_data_lines(run, str(inventory)))
+        print_pairs(console, kept_data_lines(run, runs.inventory))
+    print_stopped_components(console, runs.down)
+    if runs.is_recent:
+        check = suggest_command("check").to_shell(runs.inventory)
+        print_lines(console, ("", f"To check the cluster's health: {check}"))
 
 
 def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text, Text]]:
@@ -193,21 +165,3 @@ def _describe_host_states(plan: Plan, phase_state: PhaseState) -> Text:
     ):
         text.append(f"\n{line}" if text else line)
     return text
-
-
-def print_backup(
-    console: Console,
-    path: str,
-    metadata: BackupMetadata,
-    removed: Sequence[str],
-    failed: Mapping[str, str],
-    comparison: ConsistencyResult | None = None,
-    secrets: StoredArchive | None = None,
-) -> None:
-    """Print which backup was saved, which host it came from, and which old backups were deleted.
-
-    ``failed`` has the masters that provided no snapshot, each with the reason. ``comparison`` is the result of
-    comparing the masters' snapshots, and ``secrets`` is the archive of the masters' files, if one was stored.
-    """
-    archive = archive_lines(secrets) if secrets else ()
-    print_pairs(console, (*backup_lines(path, metadata, removed, failed, comparison), *archive))

@@ -1,12 +1,22 @@
-"""Prints the results of verifying and inspecting a snapshot. The texts come from `core/backups/inspection.py`."""
+"""Prints the results of the commands that read snapshots, backups and the WAL."""
 
 from __future__ import annotations
+
+import time
 
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from orchestrator.adapters.screen.layout import print_heading, print_labelled
+from orchestrator.adapters.screen.layout import (
+    print_heading,
+    print_labelled,
+    print_lines,
+    print_pairs,
+    print_preformatted,
+    print_rows,
+)
+from orchestrator.core.backups.host_changes import file_state_rows
 from orchestrator.core.backups.inspection import (
     Inspection,
     etcd_lines,
@@ -14,19 +24,22 @@ from orchestrator.core.backups.inspection import (
     resource_rows,
     verification_lines,
 )
+from orchestrator.core.report.backups import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
+from orchestrator.core.report.changes import ChangesDocument, change_rows, change_summary_lines
+from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
+from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, VerifiedFile, change_lines
 from orchestrator.core.text import printable
-from orchestrator.etcd.verify import Verification
 
 
-def print_verification(console: Console, verification: Verification) -> None:
+def print_verification(console: Console, result: VerifiedFile) -> None:
     """Print whether the snapshot is intact, followed by the kind and location of any damage."""
-    print_labelled(console, verification_lines(verification), indent=0)
+    print_labelled(console, verification_lines(result.verification), indent=0)
 
 
-def print_inspection(console: Console, inspection: Inspection, now_s: float) -> None:
+def print_inspection(console: Console, inspection: Inspection) -> None:
     """Print the snapshot's etcd statistics, followed by the Kubernetes objects that it contains."""
     print_labelled(console, tuple((name, printable(text)) for name, text in etcd_lines(inspection)), indent=0)
-    lines = kubernetes_lines(inspection, now_s)
+    lines = kubernetes_lines(inspection, time.time())
     if not lines:
         return
     print_heading(console, "Kubernetes")
@@ -37,3 +50,41 @@ def print_inspection(console: Console, inspection: Inspection, now_s: float) -> 
     for number, resource, namespaces in resource_rows(inspection.contents):
         table.add_row(Text(f"  {number:,}"), Text(printable(resource)), Text(printable(namespaces), style="dim"))
     console.print(table)
+
+
+def print_listing(console: Console, listing: ObjectCounts | ObjectList) -> None:
+    print_rows(console, listing.rows())
+
+
+def print_diff(console: Console, diff: SnapshotDiff) -> None:
+    print_preformatted(console, change_lines(diff.rows, diff.changed))
+
+
+def print_changes(console: Console, document: ChangesDocument) -> None:
+    if document.changes:
+        print_rows(console, change_rows(document))
+        console.print()
+    print_pairs(console, change_summary_lines(document))
+
+
+def print_backups(console: Console, listing: BackupList) -> None:
+    print_rows(console, backup_rows(listing.backups, listing.coverages) or (("no backups here",),))
+    if listing.coverages:
+        print_lines(console, wal_lines(listing.coverages))
+
+
+def print_schedule_change(console: Console, change: ScheduleChange) -> None:
+    print_lines(console, change.diffs)
+    if not change.plan:
+        print_lines(console, ("nothing to change: the schedule is already in place",))
+
+
+def print_put_back(console: Console, planned: PutBackPlan) -> None:
+    print_rows(console, file_state_rows(planned.states, planned.not_in_archive))
+    if not planned.plan:
+        print_lines(console, ("nothing to write: every path is as in the archive",))
+
+
+def print_fleet(console: Console, result: FleetResult) -> None:
+    print_rows(console, fleet_rows(result.clusters))
+    print_lines(console, (fleet_footer(result.clusters),))

@@ -9,12 +9,14 @@ key file.
 from __future__ import annotations
 
 import io
+import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
 from orchestrator.adapters.config.text_file import decode_text
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
 
@@ -92,6 +94,15 @@ def encrypt_bytes(content: bytes, target: Path, recipients: Sequence[Any]) -> No
     """Encrypt bytes into the file ``target``, without writing the plaintext to disk. Raises OSError."""
     with target.open("wb") as writer:
         _run_pyrage(_import_pyrage().encrypt_io, io.BytesIO(content), writer, recipients)
+
+
+def require_identity(typed: Path | None, name: str) -> Path:
+    """Return the file with the secret keys for ``name``: that of `--identity`, or else that of the environment."""
+    if typed:
+        return typed.expanduser().absolute()
+    if variable := os.environ.get(IDENTITY_FILE_VARIABLE):
+        return Path(variable)
+    raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
 
 
 def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:

@@ -14,8 +14,11 @@ import stat
 import subprocess
 import tempfile
 from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import BinaryIO
+
+import platformdirs
 
 from orchestrator.core.text import format_size
 from orchestrator.errors import OrchestratorError, UsageError, suggest_external, suggest_retry
@@ -151,3 +154,14 @@ def _lock_directory(directory: Path, *, wait: bool = False) -> Iterator[bool]:
 
 def cannot_write_error(path: Path, error: OSError) -> UsageError:
     return UsageError(f"cannot write {path}: {error.strerror}")
+
+
+def private_spool() -> AbstractContextManager[Spool]:
+    """Return a context that yields a private temporary spool.
+
+    The spool is under TMPDIR if that is set. Otherwise it is in the user's cache directory, because /tmp is often held
+    in memory.
+    """
+    tmpdir = os.environ.get("TMPDIR")
+    parent = Path(tmpdir) / "orchestrator" if tmpdir else platformdirs.user_cache_path("orchestrator")
+    return temporary_spool(parent)

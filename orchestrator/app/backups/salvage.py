@@ -7,17 +7,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.replay.access import connect_with_replay, save_snapshot
-from orchestrator.app.replay.snapshot import Confirmation, ReplayRequest
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot, save_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, verify_download
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import BackupMetadata, describe_backup
@@ -33,9 +32,9 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.steps import step_script
-from orchestrator.core.replay.point import AtEnd
+from orchestrator.core.report.backups import SalvageResult
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
 
@@ -44,37 +43,45 @@ SALVAGE_STEP, DATABASE_STEP = "backup.salvage", "backup.database"
 
 
 @dataclass(frozen=True, slots=True)
-class SalvageResult:
-    """The result of a salvage.
+class SalvageRequest:
+    """Where to write the salvaged snapshot.
 
     Attributes:
-        path: The snapshot file that was written.
-        candidates: The masters that have data, starting with the one whose WAL is the most advanced.
-        failed: For each master that provided no snapshot, the reason.
-        unreachable: For each master that could not be queried, the reason.
-        replay: How the snapshot was made from a backup and the WAL, if it was.
+        backup: The backup to roll forward if etcd can open no member's data. It is used only if ``names_backup``, or if
+            its replay reaches a member's own WAL.
+        only_host: Restricts the choice to one master.
+        etcd: A binary to upload and use there.
     """
 
     path: Path
-    metadata: BackupMetadata
-    candidates: tuple[SalvageCandidate, ...]
-    failed: Mapping[str, str]
-    unreachable: Mapping[str, str]
-    replay: ReplayFacts | None = None
+    backup: SnapshotRequest
+    names_backup: bool = False
+    only_host: str | None = None
+    etcd: Path | None = None
+
+    def __post_init__(self) -> None:
+        if self.path.suffix != ".db":
+            raise UsageError(f"the name of the file must end in .db: {self.path}")
+        if self.path.exists():
+            raise UsageError(f"{self.path} already exists: choose another name")
+        if self.etcd and not self.etcd.is_file():
+            raise UsageError(f"--etcd {self.etcd} is not a file")
 
 
-async def salvage(
-    cluster: Cluster, path: Path, only_host: str | None, etcd: Path | None = None, backup: str | None = None
-) -> SalvageResult:
-    """Write a snapshot of the best surviving data to ``path``, which must end in `.db`.
-
-    ``only_host`` restricts the choice to one master, and ``etcd`` is a binary to upload and use there. If etcd can
-    open no member's data, the WAL is replayed onto ``backup``, by default the newest scheduled one. If that default
-    fails too, or does not reach a member's own WAL, the newest intact database is used without its WAL.
+async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
+    """Write a snapshot of the best surviving data. The last resort is the newest intact database without its WAL.
 
     Raises RefusedError if the cluster has a quorum or the masters hold data of different clusters. Raises
     OrchestratorError if no master has data that etcd can open.
     """
+    if request.only_host:
+        session.inventory.master(request.only_host)  # refuses another name before the first login
+    result = await _salvage(request, await session.cluster(), session)
+    return replace(result, next_command=session.shell_line(suggest_command("plan", "--snapshot", result.path)))
+
+
+async def _salvage(request: SalvageRequest, cluster: Cluster, session: Session) -> SalvageResult:
+    path, only_host, etcd = request.path, request.only_host, request.etcd
     observation, at_utc = await _observe_masters(cluster), cluster.clock.now_utc()
     facts_by_host, unreachable = observation.facts_by_host, observation.reasons
     candidates, failed = await _find_candidates(cluster, facts_by_host, only_host)
@@ -90,18 +97,19 @@ async def salvage(
         else:
             metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, candidate.end.cluster_id)
             await directory.store(path.stem, directory.spool.part_path(path.stem), metadata, lambda _: None)
-            return SalvageResult(path, metadata, candidates, failed, unreachable)
+            return SalvageResult(str(path), metadata, candidates, failed, unreachable)
         finally:
             directory.spool.discard(path.stem)
-    if backup or not only_host:  # with --from, the masters may hold different clusters, and so may the backups
+    # With --from, the masters may hold different clusters, and so may the backups.
+    if request.names_backup or not only_host:
         try:
-            metadata, replay = await _roll_backup_forward(cluster, facts_by_host, backup, path, etcd)
+            metadata, replay = await _roll_backup_forward(request, facts_by_host, session)
         except OrchestratorError as error:
-            if backup:
+            if request.names_backup:
                 raise
             cluster.reporter.note(f"no backup is rolled forward: {error.message}")
         else:
-            return SalvageResult(path, metadata, candidates, failed, unreachable, replay)
+            return SalvageResult(str(path), metadata, candidates, failed, unreachable, replay)
     usable = {
         host: facts_by_host[host]
         for host in failed
@@ -113,7 +121,7 @@ async def salvage(
             host, snapshot = best
             metadata = describe_backup(cluster.inventory.cluster, at_utc, facts_by_host[host], snapshot)
             await directory.store(path.stem, directory.spool.part_path(f"{path.stem}-{host}"), metadata, lambda _: None)
-            return SalvageResult(path, metadata, candidates, failed, unreachable)
+            return SalvageResult(str(path), metadata, candidates, failed, unreachable)
     finally:
         for host in usable:
             directory.spool.discard(f"{path.stem}-{host}")
@@ -123,20 +131,17 @@ async def salvage(
 
 
 async def _roll_backup_forward(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], backup: str | None, path: Path, etcd: Path | None
+    request: SalvageRequest, facts_by_host: Mapping[str, HostFacts], session: Session
 ) -> tuple[BackupMetadata, ReplayFacts]:
-    """Replay the masters' WALs onto a backup, and store the result at ``path``. Raises OrchestratorError.
-
-    Without ``backup``, use the newest scheduled one, but only if the replay reaches a member's own WAL. An archive or a
-    run's kept data may end hours before an intact database.
-    """
-    request, directory = ReplayRequest(AtEnd(), (), Confirmation.REQUIRED, etcd), BackupDirectory(path.parent)
-    async with connect_with_replay(backup or "latest", request, nullcontext(cluster)) as (_, replayed):
-        assert replayed.replay is not None
-        if not (backup or replayed.replay.ends_in_live_wal):
-            reached = replayed.replay.time_utc or f"revision {replayed.replay.revision}"
-            raise RefusedError(f"`--snapshot latest` would reach only {reached}, not the WAL of a member")
-        save_snapshot(replayed, directory.spool.part_path(path.stem))
+    """Replay the masters' WALs onto the backup, and store the result. Raises OrchestratorError."""
+    cluster, path, directory = await session.cluster(), request.path, BackupDirectory(request.path.parent)
+    replayed = await load_snapshot(request.backup, session)
+    assert replayed.replay is not None
+    # An archive or a run's kept data may end hours before an intact database.
+    if not (request.names_backup or replayed.replay.ends_in_live_wal):
+        reached = replayed.replay.time_utc or f"revision {replayed.replay.revision}"
+        raise RefusedError(f"`--snapshot latest` would reach only {reached}, not the WAL of a member")
+    save_snapshot(replayed, directory.spool.part_path(path.stem))
     try:
         facts = facts_by_host[replayed.replay.sources[-1].partition(":")[0]]
         snapshot = verify_download(directory.spool.part_path(path.stem))

@@ -3,43 +3,104 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
-from orchestrator.app.sources.schedules import query_schedules
-from orchestrator.core.backups.schedule_status import MasterSchedule
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.core.backups.schedule_status import (
+    MasterSchedule,
+    NagiosResult,
+    backup_statuses,
+    nagios_result,
+    prometheus_metrics,
+)
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
+    backup_directory,
     diff_schedule_files,
     on_failure_unit,
     render_schedule_files,
 )
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.text import one_per_line, printable
-from orchestrator.errors import OrchestratorError, RefusedError, UnreachableError, UsageError, suggest_retry
+from orchestrator.core.report.backups import ScheduleChange, ScheduleStatus
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.text import one_per_line, parse_seconds, printable
+from orchestrator.errors import (
+    OrchestratorError,
+    RefusedError,
+    UnreachableError,
+    UsageError,
+    suggest_retry,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class ScheduleChange:
-    """A change of the backup schedules that the operator has yet to confirm.
+class ScheduleRequest:
+    """A schedule to install.
 
     Attributes:
-        plan: The plan that makes the change, or None if nothing changes.
-        diffs: The lines of a diff between the installed schedule files and the desired files.
+        settings: None removes the schedule. An empty directory stands for the default one.
+        preview: Called with the differences before the operator is asked.
     """
 
-    plan: Plan | None
-    diffs: tuple[str, ...]
+    settings: ScheduleSettings | None
+    dry_run: bool
+    preview: Callable[[ScheduleChange], None]
 
 
-async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, inventory_path: Path) -> ScheduleChange:
+async def schedule_backups(request: ScheduleRequest, session: Session) -> CompletedRun | ScheduleChange:
+    cluster, settings = await session.cluster(), request.settings
+    if settings:
+        settings = replace(settings, directory=backup_directory(cluster.inventory.cluster, settings.directory))
+    change = await plan_schedule(cluster, settings)
+    if request.dry_run or not change.plan:
+        return change
+    request.preview(change)
+    await confirm_plan(session, change.plan)
+    return await run_plan(cluster, change.plan)
+
+
+async def read_schedule_status(metrics_file: Path | None, session: Session) -> ScheduleStatus:
+    cluster = await session.cluster()
+    schedules, unreachable = await query_schedules(cluster)
+    statuses = backup_statuses(schedules.values())
+    if metrics_file:
+        is_up = {host.name: host.name in schedules for host in cluster.inventory.masters}
+        write_metrics(metrics_file, prometheus_metrics(cluster.inventory.cluster, statuses, is_up))
+    return ScheduleStatus(statuses, unreachable)
+
+
+@dataclass(frozen=True, slots=True)
+class NagiosRequest:
+    """The periods are as typed, because Nagios must see a wrong one as UNKNOWN too."""
+
+    warn_after: str
+    critical_after: str
+    metrics_file: Path | None
+
+
+async def judge_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
+    try:
+        warn_s, critical_s = parse_seconds(request.warn_after), parse_seconds(request.critical_after)
+        status = await read_schedule_status(request.metrics_file, session)
+    except OrchestratorError as error:
+        reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
+        return NagiosResult(code=3, line=f"ETCD BACKUP UNKNOWN - {reason}")
+    return nagios_result(status.statuses, status.unreachable, warn_after_s=warn_s, critical_after_s=critical_s)
+
+
+async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> ScheduleChange:
     """Plan the installation of a backup schedule, or its removal if ``terms`` is None.
 
     This changes nothing on the hosts. Raises RefusedError.
@@ -69,7 +130,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, invent
         line for name in sorted(changing) for line in diff_schedule_files(installed[name].files, desired[name], name)
     )
     if not changing:
-        return ScheduleChange(None, ())
+        return ScheduleChange(())
     run = new_run_id(cluster.clock)
     phases = SchedulePlanner(cluster.inventory, observation.facts_by_host, changing, run, laptop_name()).phases()
     plan = assemble_plan(
@@ -79,9 +140,9 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None, invent
         observation.facts_by_host,
         phases,
         no_outage_estimate(5),
-        inventory_path=str(inventory_path),
+        inventory_path=cluster.inventory_path,
     )
-    return ScheduleChange(plan, diffs)
+    return ScheduleChange(diffs, plan)
 
 
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:

@@ -17,6 +17,8 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
@@ -31,42 +33,15 @@ from orchestrator.core.backups.consistency import (
     compare_snapshots,
     find_comparison_point,
 )
-from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.locations import Destination
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.report.backups import BackupResult
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, RefusedError, UnprovenError, suggest_command
+from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import BackupStore
-
-
-@dataclass(frozen=True, slots=True)
-class BackupResult:
-    """The result of a backup.
-
-    Attributes:
-        path: The location of the stored backup.
-        failed: For each master that provided no snapshot, the reason.
-        removed: The names of the old backups that were deleted.
-        comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
-        secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
-    """
-
-    path: str
-    metadata: BackupMetadata
-    failed: dict[str, str]
-    removed: tuple[str, ...]
-    comparison: ConsistencyResult | None = None
-    secrets: StoredArchive | None = None
-
-    def require_proven(self) -> None:
-        """Raise UnprovenError if the masters' snapshots are not known to agree, or if the archive lacks a master."""
-        if self.comparison and not self.comparison.is_proven:
-            text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
-            raise UnprovenError(text, suggest_command("check"))
-        if self.secrets and self.secrets.failed:
-            raise UnprovenError(f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}", suggest_command("check"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +51,30 @@ class _SpooledSnapshot:
     host_facts: HostFacts
     part: str
     snapshot: SnapshotFacts
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRequest:
+    destination: Destination
+    packing: CodecOptions
+    all_masters: bool = False
+    keep_count: int | None = None
+    keep_days: float | None = None
+    with_secrets: bool = False
+
+
+async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
+    async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
+        return await back_up(
+            await session.cluster(),
+            store,
+            spool,
+            all_masters=request.all_masters,
+            keep_count=request.keep_count,
+            keep_days=request.keep_days,
+            packing=request.packing,
+            with_secrets=request.with_secrets,
+        )
 
 
 async def back_up(
@@ -120,7 +119,7 @@ async def back_up(
             cluster, store, spool, observation.facts_by_host, (name, at_utc), packing.recipients
         )
     removed = () if secrets and secrets.failed else await _delete_old_backups(cluster, store, keep_count, keep_days)
-    return BackupResult(path, metadata, failed, removed, comparison, secrets)
+    return BackupResult(path, metadata, removed, failed, comparison, secrets)
 
 
 async def _store_snapshot(

@@ -8,29 +8,33 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.config.inventory_file import load_inventory
-from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, FleetHandler, find_newest_backup
+from orchestrator.adapters.stores.codec import make_codec_options
+from orchestrator.app.backups.take import BackupRequest, take_backup
+from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rehearsal.local import rehearse
+from orchestrator.app.runs import history
+from orchestrator.app.session import checking
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.sources.locations import fetch_snapshot, open_location, private_spool_for
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.app.sources.locations import open_location
 from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_error, stored_file_mismatch_error
 from orchestrator.core.backups.inspection import verification_lines
-from orchestrator.core.backups.locations import Location
-from orchestrator.core.inventory.fleet import BackupPolicy
+from orchestrator.core.backups.locations import Location, parse_destination
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.report.fleet import ClusterResult, FleetAction, verdict_for_exit_code
+from orchestrator.core.report.findings import findings_footer
+from orchestrator.core.report.fleet import ClusterResult, verdict_for_exit_code
 from orchestrator.core.report.rehearsal import rehearsal_lines
-from orchestrator.errors import OrchestratorError, RefusedError, UsageError
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.runs.timeline import find_outage
+from orchestrator.core.text import format_duration, format_size
+from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UsageError, suggest_command
 
 
 def execute_task(task_json: str) -> str:
@@ -40,7 +44,7 @@ def execute_task(task_json: str) -> str:
     try:
         inventory = load_inventory(Path(task.inventory))
         name = inventory.cluster
-        outcome = load_action(task.action)(inventory, task)
+        outcome = asyncio.run(_run(task, inventory))
     except OrchestratorError as error:
         outcome = ClusterOutcome(error.message, error=error)
     next_step = outcome.error.next_step if outcome.error else None
@@ -56,10 +60,17 @@ def execute_task(task_json: str) -> str:
     ).model_dump_json()
 
 
-def _verify(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
+async def _run(task: ClusterTask, inventory: Inventory) -> ClusterOutcome:
+    actions = {"check": _check, "backup": _back_up, "status": _status, "verify": _verify, "rehearse": _rehearse}
+    async with task.session(inventory) as session:
+        return await actions[task.action](task, session)
+
+
+async def _verify(task: ClusterTask, session: Session) -> ClusterOutcome:
     """Verify the cluster's newest backup, and compare its sha256 with the one in the backup's metadata."""
-    with _fetch_newest_backup(inventory, task.policy) as (source, backup):
-        verification = verify_file(source, QuietReporter())
+    source, backup = await _load_newest_backup(task, session)
+    with interruptible():
+        verification = verify_file(source, session.reporter)
     lines = (f"{source.address}: {verification_lines(verification)[0][1]}", *verification.damages[:1])
     summary = "; ".join(lines)
     error = (
@@ -70,10 +81,11 @@ def _verify(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
     return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error)
 
 
-def _rehearse(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
+async def _rehearse(task: ClusterTask, session: Session) -> ClusterOutcome:
     """Restore the cluster's newest backup into a temporary etcd, and compare its sha256 with the recorded one."""
-    with _fetch_newest_backup(inventory, task.policy) as (source, backup):
-        rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, QuietReporter())
+    source, backup = await _load_newest_backup(task, session)
+    with interruptible():
+        rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, session.reporter)
     summary = f"{source.address}: {next(rehearsal_lines(rehearsal))[1]}"
     error = (
         snapshot_mismatch_error(backup, source.address, rehearsal.snapshot.sha256)
@@ -83,31 +95,15 @@ def _rehearse(inventory: Inventory, task: ClusterTask) -> ClusterOutcome:
     return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error)
 
 
-@contextmanager
-def _fetch_newest_backup(inventory: Inventory, policy: BackupPolicy) -> Iterator[tuple[ReadableSnapshot, StoredBackup]]:
-    """Make a cluster's newest backup temporarily readable on this machine.
-
-    This connects to the cluster only if the backup is stored on a master.
-    """
-
-    async def download(cluster: Cluster | None) -> tuple[ReadableSnapshot, StoredBackup]:
-        location, backup = await find_newest_backup(inventory, policy, cluster)
-        spool = stack.enter_context(private_spool_for(location))
-        try:
-            return await fetch_snapshot(location, spool, QuietReporter(), cluster), backup
-        except UsageError as error:  # a wrong key and a damaged file look the same: only the sha256 tells them apart
-            if damage_error := stored_file_mismatch_error(backup, str(location), await _sha256(location, cluster)):
-                raise damage_error from error
-            raise
-
-    async def download_from_master() -> tuple[ReadableSnapshot, StoredBackup]:
-        from orchestrator.app.session.cluster import open_cluster
-
-        async with open_cluster(inventory, QuietReporter()) as cluster:
-            return await download(cluster)
-
-    with ExitStack() as stack:
-        yield asyncio.run(download(None) if policy.backups else download_from_master())
+async def _load_newest_backup(task: ClusterTask, session: Session) -> tuple[ReadableSnapshot, StoredBackup]:
+    location, backup = await find_newest_backup(task.policy, session)
+    try:
+        request = SnapshotRequest(location, Path(task.identity) if task.identity else None)
+        return await load_snapshot(request, session), backup
+    except UsageError as error:  # a wrong key and a damaged file look the same: only the sha256 tells them apart
+        if damage := stored_file_mismatch_error(backup, str(location), await _sha256(location, session.connected)):
+            raise damage from error
+        raise
 
 
 async def _sha256(location: Location, cluster: Cluster | None) -> str:
@@ -118,15 +114,36 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
     return digest.hexdigest()
 
 
-def load_action(name: FleetAction) -> FleetHandler:
-    """Return the function that implements an action.
+async def _check(_: ClusterTask, session: Session) -> ClusterOutcome:
+    cluster = await session.cluster()
+    preflight = await checking.run_preflight(cluster, None, frozenset(), all_must_answer=False)
+    preflight.require_passed(cluster.inventory)
+    return ClusterOutcome(findings_footer(preflight.findings, tuple(preflight.observation.facts_by_host)))
 
-    This imports the modules that the action needs. Call it before forking, so that the modules are imported only once.
-    """
-    if name == "verify":
-        return _verify
-    if name == "rehearse":
-        return _rehearse
-    from orchestrator.app.fleet.host_actions import ACTIONS
 
-    return ACTIONS[name]
+async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
+    policy = task.policy
+    if not policy.backups:
+        raise UsageError(f"the fleet file does not specify where to store backups of {session.inventory.cluster}")
+    packing = make_codec_options(policy.compress or "", policy.encrypt_to)
+    backup = await take_backup(
+        BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep), session
+    )
+    return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}", time.time())
+
+
+async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
+    """Report an unfinished run, such as an interrupted restore, or else the age of the newest backup."""
+    cluster, policy = await session.cluster(), task.policy
+    cluster.require_masters_connected()
+    if state := await history.lookup_run(cluster, None):
+        plan, now_s = await state.read_likely_plan(cluster), cluster.clock.time()
+        assessment = summarize_status(
+            plan, state.records, state.claims, state.undone_by, find_outage(plan, state.events), now_s
+        )
+        raise HaltedError(f"run {state.run}: {assessment.sentence}", suggest_command("status"))
+    _, backup = await find_newest_backup(policy, session)
+    if cluster.clock.time() - backup.taken_at_s > policy.max_age:
+        error = RefusedError(f"the newest good backup is older than {format_duration(policy.max_age)}: {backup.file}")
+        return ClusterOutcome(error.message, backup.taken_at_s, error)
+    return ClusterOutcome(f"no open run; newest backup: {backup.file}", backup.taken_at_s)

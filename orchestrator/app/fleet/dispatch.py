@@ -7,14 +7,24 @@ import os
 import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
-from orchestrator.app.fleet.actions import execute_task, load_action
+from orchestrator.app.fleet.actions import execute_task
 from orchestrator.app.fleet.task import ClusterTask
+from orchestrator.app.session.session import Session
 from orchestrator.core.inventory.fleet import FleetCluster
-from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, FleetAction
+from orchestrator.core.report.fleet import (
+    ClusterResult,
+    ClusterVerdict,
+    FleetAction,
+    FleetResult,
+    junit_xml,
+    sort_worst_last,
+)
 from orchestrator.core.text import format_duration, join_names, pluralize
 from orchestrator.errors import OrchestratorError, UnreachableError, UsageError, suggest_external, suggest_retry
 from orchestrator.ports import Executor, Reporter, TaskLostError
@@ -26,23 +36,52 @@ CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
 
 
-def run_action(
-    action: FleetAction,
-    fleet_file: Path,
-    clusters: Iterable[FleetCluster],
-    reporter: Reporter,
-    *,
-    etcd: Path | None,
-    scheduler: str,
-    jobs: int | None,
-    limit_s: float,
-) -> list[ClusterResult]:
-    """Run the action on every cluster: on the workers of a Dask ``scheduler``, or else in local processes."""
-    if scheduler:
-        tasks = build_tasks(action, clusters, etcd, fleet_file.parent)
-        return asyncio.run(run_tasks(tasks, dask_executor(scheduler), jobs or len(tasks), limit_s, reporter))
-    tasks = build_tasks(action, clusters, etcd)
-    return asyncio.run(run_tasks(tasks, local_executor(action), jobs or default_job_count(action), limit_s, reporter))
+@dataclass(frozen=True, slots=True)
+class FleetRequest:
+    """An action on the clusters of a fleet file, run by the workers of ``scheduler`` or else by local processes."""
+
+    action: FleetAction
+    file: Path
+    clusters: Sequence[FleetCluster]
+    limit_s: float
+    jobs: int | None = None
+    etcd: Path | None = None
+    scheduler: str = ""
+    identity: Path | None = None
+    junit: Path | None = None
+
+
+async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
+    executor: AbstractAsyncContextManager[Executor]
+    if request.scheduler:
+        tasks = build_tasks(request.action, request.clusters, request.etcd, request.file.parent)
+        executor, jobs = dask_executor(request.scheduler), request.jobs or len(tasks)
+    else:
+        local = {"identity": str(request.identity or ""), "host_timeout": session.host_timeout}
+        tasks = build_tasks(request.action, request.clusters, request.etcd)
+        tasks = tuple(task.model_copy(update=local) for task in tasks)
+        executor, jobs = LocalProcesses(execute_task), request.jobs or default_job_count(request.action)
+        for task in tasks:
+            preload(task)
+    results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
+    clusters = sort_worst_last(results)
+    junit_error = _write_junit(request.junit, junit_xml(request.action, clusters)) if request.junit else None
+    return FleetResult(request.action, clusters, junit_error or fleet_error(results))
+
+
+def _write_junit(path: Path, text: str) -> OrchestratorError | None:
+    """Return a failure instead of raising it, so that the results are still printed."""
+    try:
+        path.write_text(text, encoding="utf-8")
+    except OSError as error:
+        return OrchestratorError(f"cannot write {path}: {error.strerror}")
+    return None
+
+
+def preload(task: ClusterTask) -> None:
+    """Load the SSH library if the task needs it, so that each forked process need not."""
+    if task.action not in ("verify", "rehearse") or not task.policy.backups:
+        import_module("orchestrator.adapters.ssh.pool")
 
 
 def build_tasks(
@@ -72,12 +111,6 @@ def build_tasks(
         )
         for cluster in clusters
     )
-
-
-def local_executor(action: FleetAction) -> LocalProcesses:
-    """Return an executor that runs tasks in processes on this machine."""
-    load_action(action)  # import the action's modules once, before this process forks
-    return LocalProcesses(execute_task)
 
 
 def dask_executor(address: str) -> DaskWorkers:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
 from orchestrator.core.backups.catalog import StoredBackup, require_newest_good
 from orchestrator.core.backups.locations import Location, parse_location
@@ -14,9 +13,6 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import FleetAction
 from orchestrator.errors import OrchestratorError
 from orchestrator.frozen import Frozen
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
 
 
 class ClusterTask(Frozen):
@@ -28,6 +24,7 @@ class ClusterTask(Frozen):
         zone: Restricts where the task runs if tasks are distributed with the Dask library: only a Dask worker process
             that is labelled with this zone may take it. If empty, any such process may.
         etcd: The directory with etcd's binaries, for the `rehearse` action. If empty, the PATH is searched.
+        identity: The path of `--identity`. Like ``host_timeout``, it is not sent to other machines.
     """
 
     action: FleetAction
@@ -35,6 +32,11 @@ class ClusterTask(Frozen):
     policy: BackupPolicy
     zone: str = ""
     etcd: str = ""
+    identity: str = ""
+    host_timeout: str = ""
+
+    def session(self, inventory: Inventory) -> Session:
+        return Session(declared=inventory, host_timeout=self.host_timeout, quiet=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,19 +54,9 @@ class ClusterOutcome:
     error: OrchestratorError | None = None
 
 
-FleetHandler = Callable[[Inventory, ClusterTask], ClusterOutcome]
-"""A function that performs one action on one cluster."""
-
-
-async def find_newest_backup(
-    inventory: Inventory, policy: BackupPolicy, cluster: Cluster | None = None
-) -> tuple[Location, StoredBackup]:
-    """Return the location and the description of a cluster's newest backup.
-
-    ``cluster`` is needed only if the backups are stored on the masters. Raises OrchestratorError if there is no backup
-    or the newest one is incomplete.
-    """
+async def find_newest_backup(policy: BackupPolicy, session: Session) -> tuple[Location, StoredBackup]:
+    """Return the newest backup. Raises OrchestratorError if there is no backup, or the newest one is incomplete."""
     if policy.backups:
-        return await newest_backup_at(parse_location(policy.backups), inventory.cluster, pick=require_newest_good)
-    assert cluster is not None
-    return await newest_scheduled_backup(cluster, require_newest_good)
+        name = session.inventory.cluster
+        return await newest_backup_at(parse_location(policy.backups), name, pick=require_newest_good)
+    return await newest_scheduled_backup(await session.cluster(), require_newest_good)

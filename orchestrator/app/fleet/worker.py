@@ -9,8 +9,8 @@ import threading
 from contextlib import suppress
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses, interrupt_if_orphaned
-from orchestrator.app.fleet.actions import execute_task, load_action
-from orchestrator.app.fleet.dispatch import dispatch_task
+from orchestrator.app.fleet.actions import execute_task
+from orchestrator.app.fleet.dispatch import dispatch_task, preload
 from orchestrator.app.fleet.task import ClusterTask
 
 
@@ -23,7 +23,7 @@ async def serve() -> None:
         for line in sys.stdin:  # blocking is harmless: nothing else runs on this event loop
             limit_s, _, task_json = line.partition(" ")
             task = ClusterTask.model_validate_json(task_json)
-            load_action(task.action)  # import the action's modules once, before this process forks
+            preload(task)
             result = await dispatch_task(executor, task, float(limit_s))
             print(result.model_dump_json(), flush=True)
 

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+import sys
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from orchestrator.adapters.config.drafts import load_draft
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.cluster import Cluster, open_cluster
 from orchestrator.app.session.live_keys import read_live_nodes
-from orchestrator.app.sources.locations import readable_snapshot
-from orchestrator.core.backups.locations import parse_location
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import ask
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.hosts.discovery import (
     Members,
     discover_hosts,
@@ -27,8 +26,6 @@ from orchestrator.core.inventory.draft import (
     Draft,
     DraftHost,
     derive_cluster_name,
-    distinctive_name,
-    render_draft,
     to_valid_name,
 )
 from orchestrator.core.inventory.inventory import Inventory
@@ -37,19 +34,15 @@ from orchestrator.core.model.outcome import Failure
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
 from orchestrator.engine.observe import observe, raise_if_unreachable, unreachable_reason
-from orchestrator.errors import UsageError, suggest_external, suggest_retry
+from orchestrator.errors import suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.nodes import Node, NodesReader
-from orchestrator.ports import Reporter
 
 _SINGLE_MASTER_HINT = (
     "whether there are more masters: a master whose etcd disk was replaced does not know the others; if there are "
     "more, run init against one of them, or pass a backup with --snapshot"
 )
 """Printed after the label "unknown", like every entry of ``ClusterDiscovery.unknown``."""
-
-ConfirmHostKeys = Callable[[Mapping[str, str]], Awaitable[bool]]
-"""A callback that shows the operator a host key fingerprint for each host, and returns whether they are accepted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,12 +68,12 @@ class ClusterDiscovery:
     unknown: tuple[str, ...] = ()
 
 
-async def read_topology(snapshot: str, reporter: Reporter) -> SnapshotTopology:
+async def read_topology(snapshot: SnapshotRequest, session: Session) -> SnapshotTopology:
     """Read the members and Nodes from a local or remote snapshot. Raises OrchestratorError."""
     reader = NodesReader()
-    async with readable_snapshot(parse_location(snapshot), reporter) as source:
-        reporter.note(f"reading {source.address}")
-        opened = open_snapshot(source.path, reader, allow_unhashed=True)
+    source = await load_snapshot(snapshot, session)
+    session.reporter.note(f"reading {source.address}")
+    opened = open_snapshot(source.path, reader, allow_unhashed=True)
     return SnapshotTopology(
         {member_key(member.name, member.peer_urls): member.peer_urls for member in opened.facts.members},
         tuple(reader.nodes),
@@ -88,18 +81,18 @@ async def read_topology(snapshot: str, reporter: Reporter) -> SnapshotTopology:
 
 
 async def discover_cluster(
-    login: Login, key: str, name: str, backup: SnapshotTopology | None, confirm: ConfirmHostKeys, reporter: Reporter
+    login: Login, key: str, name: str, backup: SnapshotTopology | None, session: Session
 ) -> ClusterDiscovery:
     """Discover a cluster through one master, and then test the login on each of its hosts.
 
     ``key`` is the path of a private SSH key, and ``name`` is the cluster's name. Both may be empty. If ``backup`` is
-    given, the members and Nodes come from it instead of the live etcd. ``confirm`` is called for unknown host keys.
+    given, the members and Nodes come from it instead of the live etcd.
 
     Raises OrchestratorError if the host in ``login`` is unreachable or is not a master.
     """
     first = DraftHost(to_valid_name(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
-    async with _connect(seed, confirm, reporter) as (cluster, seed):
+    async with _connect(seed, session) as (cluster, seed):
         raise_if_unreachable(cluster.connections.failures, "", suggest_retry())
         distribution, facts = await _detect_distribution(cluster, seed)
         nodes, unknown = await _list_nodes(cluster, facts) if backup is None else (backup.nodes, ())
@@ -120,7 +113,7 @@ async def discover_cluster(
         workers=hosts.workers,
         etcd=describe_etcd_setup(distribution, facts),
     )
-    async with _connect(draft, confirm, reporter) as (cluster, draft):
+    async with _connect(draft, session) as (cluster, draft):
         unreachable = {host: unreachable_reason(output) for host, output in cluster.connections.failures.items()}
     return ClusterDiscovery(
         draft, unreachable, (*unknown, _SINGLE_MASTER_HINT) if len(masters) == 1 and backup is None else unknown
@@ -128,25 +121,40 @@ async def discover_cluster(
 
 
 @asynccontextmanager
-async def _connect(draft: Draft, confirm: ConfirmHostKeys, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
+async def _connect(draft: Draft, session: Session) -> AsyncIterator[tuple[Cluster, Draft]]:
     """Connect to the hosts of a draft, and yield the cluster and the draft.
 
     If some host keys are unknown, ask the operator once. If the operator accepts the keys, add them to the draft and
     reconnect.
     """
-    async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
+    async with open_cluster(draft_to_inventory(draft), session.reporter, host_timeout=session.host_timeout) as cluster:
         new_keys = {
             host: cluster.fingerprint(host)
             for host, output in cluster.connections.failures.items()
             if output.failure is Failure.HOST_KEY and cluster.fingerprint(host)
         }
         addresses = {host.name: host.address for host in cluster.inventory.hosts}
-        if not new_keys or not await confirm({f"{host} ({addresses[host]})": key for host, key in new_keys.items()}):
+        if not new_keys or not await _confirm_host_keys(
+            {f"{host} ({addresses[host]})": key for host, key in new_keys.items()}
+        ):
             yield cluster, draft
             return
     draft = draft.with_host_keys(new_keys)
-    async with open_cluster(draft_to_inventory(draft), reporter) as cluster:
+    async with open_cluster(draft_to_inventory(draft), session.reporter, host_timeout=session.host_timeout) as cluster:
         yield cluster, draft
+
+
+async def _confirm_host_keys(keys: Mapping[str, str]) -> bool:
+    """Ask the operator whether to trust these host key fingerprints. Without a terminal, return False."""
+    if not sys.stdin.isatty():
+        return False
+    lines = "\n".join(f"  {host}  {fingerprint}" for host, fingerprint in keys.items())
+    reply = await ask(
+        f"These host keys are new:\n{lines}\nCompare them with the output of "
+        "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the hosts' consoles.\n"
+        "Type yes to trust them and record them in the inventory: "
+    )
+    return reply == "yes"
 
 
 def draft_to_inventory(draft: Draft) -> Inventory:
@@ -184,35 +192,3 @@ async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, .
     except ResponseError as error:
         hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); pass a backup with --snapshot"
         return (), (hint,)
-
-
-def check_distribution(name: str) -> None:
-    """Raise UsageError unless ``name`` is empty or names a known distribution."""
-    if name and name not in DISTROS:
-        raise UsageError(f"unknown distribution {name!r} (expected one of {', '.join(DISTROS)})")
-
-
-def apply_options(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
-    """Apply the command's options to a draft that will be written to ``path``. Empty options count as not given."""
-    if distribution:
-        draft = replace(draft, distribution=distribution, guess="")
-    return replace(
-        draft, cluster=to_valid_name(name) if name else distinctive_name(draft, path.stem), key=key or draft.key
-    )
-
-
-def write_inventory(draft: Draft, path: Path) -> None:
-    """Write a draft as an inventory file.
-
-    Raises UsageError if the draft is invalid, or if the file already exists or cannot be written.
-    """
-    draft_to_inventory(draft)
-    try:
-        with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123
-            file.write(render_draft(draft, read_templates()))
-    except FileExistsError as error:
-        raise UsageError(f"{path} exists already: choose another name with -o") from error
-    except OSError as error:
-        raise UsageError(
-            f"cannot write {path}: {error.strerror}", suggest_external("ls", "-ld", str(path.parent))
-        ) from error

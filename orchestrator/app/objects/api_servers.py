@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.core.hosts.api_calls import (
     ApiAccess,
     ApiRequest,
@@ -58,15 +59,18 @@ class HostApiClient:
         return read_response_batch(output.text, len(requests))
 
 
-async def find_ready_api_server(cluster: Cluster) -> HostApiClient:
+async def find_ready_api_server(session: Session) -> HostApiClient:
     """Return a client for the first host whose API server is ready.
 
     Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
     server is ready.
     """
     # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
-    declared = {host.name: host for host in cluster.inventory.hosts_to_stop}
-    observation = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
+    declared = {host.name: host for host in session.inventory.hosts_to_stop}
+    cluster = await session.cluster()
+    observation = await cluster.observe(
+        declared.keys() & cluster.remotes.keys(), all_must_answer=False, with_members=False
+    )
     refusals.refuse_claimed(observation)
     faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
     for name, facts in observation.facts_by_host.items():

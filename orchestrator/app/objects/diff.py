@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
-from orchestrator.app.objects.reading import Json, SnapshotObject, decode_objects
+from orchestrator.app.objects.encryption_keys import KeySource
+from orchestrator.app.objects.reading import Json, SnapshotObject, decode_objects, open_object_store
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.cost.comparison import KeyComparison
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.objects.differences import diff_for_display
-from orchestrator.core.report.objects import ChangedObject
+from orchestrator.core.report.objects import ChangedObject, SnapshotDiff
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
@@ -18,25 +23,38 @@ from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.store import ObjectStore, StoredObject, checksum
 
 
-def diff_stores(
-    before: ObjectStore,
-    after: ObjectStore,
-    keys: EncryptionKeys,
-    fetch_keys: Callable[[], EncryptionKeys] | None,
-    *,
-    values: bool,
-    show_secrets: bool,
-) -> tuple[tuple[ResourceCost, ...], tuple[ChangedObject, ...]]:
-    """Return the objects that differ and, with ``values``, their changed fields.
+@dataclass(frozen=True, slots=True)
+class DiffRequest:
+    """Two snapshots to compare. With ``values``, the changed fields of each object are compared too."""
 
-    If the encryption keys in ``keys`` cannot decrypt a changed object, the comparison is repeated with the keys that
-    ``fetch_keys`` returns.
-    """
+    old: SnapshotRequest
+    new: SnapshotRequest
+    encryption_config: str | None = None
+    values: bool = False
+    show_secrets: bool = False
+
+
+async def diff_snapshots(request: DiffRequest, session: Session) -> SnapshotDiff:
+    keys = await KeySource.open(request.encryption_config, session)
+    sources = [await load_snapshot(snapshot, session) for snapshot in (request.old, request.new)]
+    with interruptible():
+        before, after = (open_object_store(source.path, session.reporter) for source in sources)
+        diff, needs_key = _compare(before, after, keys.known, request)
+    if needs_key and keys.can_ask_masters:
+        master_keys = await keys.fetch()
+        with interruptible():
+            diff, _ = _compare(before, after, master_keys, request)
+    return diff
+
+
+def _compare(
+    before: ObjectStore, after: ObjectStore, keys: EncryptionKeys, request: DiffRequest
+) -> tuple[SnapshotDiff, bool]:
+    """Return the differences, and whether the keys could not decrypt a changed object."""
     rows = compare_objects(before, after, keys)
-    results = list(compare_fields(before, after, rows if values else (), keys, show_secrets=show_secrets))
-    if fetch_keys and any(needs_key for _, needs_key in results):
-        return diff_stores(before, after, fetch_keys(), None, values=values, show_secrets=show_secrets)
-    return rows, tuple(change for change, _ in results)
+    compared = rows if request.values else ()
+    results = list(compare_fields(before, after, compared, keys, show_secrets=request.show_secrets))
+    return SnapshotDiff(rows, tuple(change for change, _ in results)), any(needs_key for _, needs_key in results)
 
 
 def compare_objects(before: ObjectStore, after: ObjectStore, keys: EncryptionKeys) -> tuple[ResourceCost, ...]:

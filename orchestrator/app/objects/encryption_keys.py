@@ -1,22 +1,16 @@
-"""Get the keys for objects that are encrypted at rest, either from a file on the laptop or from the masters.
-
-The ``cluster_context`` parameters take a context manager that connects to the cluster when it is entered.
-"""
+"""Get the keys for objects that are encrypted at rest, from a file or from the masters."""
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys, parse_keys
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import API_REQUEST_S
 from orchestrator.errors import OrchestratorError, UsageError
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
 
 _MAX_CONFIG_BYTES = 1_000_000
 
@@ -32,6 +26,7 @@ def read_local_keys(name: str) -> EncryptionKeys:
 
 async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
     """Read the keys from an encryption configuration on a host. Raises UsageError."""
+    await cluster.connect({file.host} & {host.name for host in cluster.inventory.workers})
     if file.host not in cluster.connections.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
     output = await cluster.query(
@@ -48,7 +43,7 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
     If no key is found, return an empty key set that records the reason.
     """
     hosts = {host.name for host in cluster.inventory.hosts_to_stop}
-    observation = await cluster.observe(hosts & cluster.remotes.keys(), all_must_answer=False)
+    observation = await cluster.observe(hosts & cluster.remotes.keys(), all_must_answer=False, with_members=False)
     key_sets, faults = list[EncryptionKeys](), [f"{name}: {reason}" for name, reason in observation.reasons.items()]
     for name, facts in observation.facts_by_host.items():
         if facts.api.encryption:
@@ -62,49 +57,36 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
     return EncryptionKeys(source=f"{reasons}; pass the configuration with --encryption-config")
 
 
-async def resolve_keys(cluster: Cluster, config: str | None) -> EncryptionKeys:
-    """Return the keys in the file ``config``, which may be on the laptop or on a host.
+class KeySource:
+    """The keys of `--encryption-config`, or else the masters' keys, which are fetched once and only if needed."""
 
-    If no file is given, return the masters' keys. Raises UsageError.
-    """
-    if not config:
-        return await collect_master_keys(cluster)
-    location = parse_location(config)
-    return await read_remote_keys(cluster, location) if isinstance(location, HostLocation) else read_local_keys(config)
+    def __init__(self, session: Session, keys: EncryptionKeys | None) -> None:
+        self._session, self._keys = session, keys
 
+    @classmethod
+    async def open(cls, config: str | None, session: Session) -> KeySource:
+        """Read the file ``config``, which may be on a host. Raises UsageError."""
+        if not config:
+            return cls(session, None)
+        if isinstance(location := parse_location(config), HostLocation):
+            return cls(session, await read_remote_keys(await session.cluster(), location))
+        return cls(session, read_local_keys(config))
 
-def load_configured_keys(config: str | None, cluster_context: AbstractAsyncContextManager[Cluster]) -> EncryptionKeys:
-    """Return the keys in the file ``config``, or an empty key set if no file is given.
+    @property
+    def known(self) -> EncryptionKeys:
+        """The keys so far, without asking a master."""
+        return self._keys or NO_KEYS
 
-    This connects to the cluster only if the file is on a host. Raises OrchestratorError.
-    """
-    if not config:
-        return NO_KEYS
-    return (
-        _connect_and_fetch(cluster_context, config)
-        if isinstance(parse_location(config), HostLocation)
-        else read_local_keys(config)
-    )
+    @property
+    def can_ask_masters(self) -> bool:
+        return self._keys is None and self._session.has_inventory
 
-
-def try_fetch_master_keys(cluster_context: AbstractAsyncContextManager[Cluster]) -> EncryptionKeys:
-    """Connect to the cluster and return the masters' keys.
-
-    On failure, return an empty key set that records the reason, so that unencrypted objects can still be shown.
-    """
-    try:
-        return _connect_and_fetch(cluster_context, None)
-    except OrchestratorError as error:
-        return EncryptionKeys(
-            source=f"cannot get the masters' keys: {error.message}; pass them with --encryption-config"
-        )
-
-
-def _connect_and_fetch(cluster_context: AbstractAsyncContextManager[Cluster], config: str | None) -> EncryptionKeys:
-    import asyncio  # imported here, so that commands on a local file start faster
-
-    async def fetch() -> EncryptionKeys:
-        async with cluster_context as cluster:
-            return await resolve_keys(cluster, config)
-
-    return asyncio.run(fetch())
+    async def fetch(self) -> EncryptionKeys:
+        """Return the keys. If the masters cannot be asked, the empty result records the reason."""
+        if self.can_ask_masters:
+            try:
+                self._keys = await collect_master_keys(await self._session.cluster())
+            except OrchestratorError as error:
+                reason = f"cannot get the masters' keys: {error.message}; pass them with --encryption-config"
+                self._keys = EncryptionKeys(source=reason)
+        return self.known

@@ -1,16 +1,30 @@
-"""The `snapshot verify` and `snapshot inspect` commands, which work on one file that is readable on the laptop."""
+"""The `snapshot` commands that treat the file as a whole: `verify`, `inspect` and `replay`."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from pathlib import Path
+
 from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot, save_snapshot
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, ids_after_restore
+from orchestrator.core.report.objects import VerifiedFile
+from orchestrator.core.report.replay import SavedReplay
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.etcd.details import predict_bump, read_stats
 from orchestrator.etcd.ids import parse_initial_cluster
 from orchestrator.etcd.verify import Verification
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import Reporter
+
+
+async def verify(request: SnapshotRequest, session: Session) -> VerifiedFile:
+    source = await load_snapshot(request, session)
+    with interruptible():
+        return VerifiedFile(request.typed, verify_file(source, session.reporter))
 
 
 def verify_file(source: ReadableSnapshot, reporter: Reporter) -> Verification:
@@ -20,25 +34,33 @@ def verify_file(source: ReadableSnapshot, reporter: Reporter) -> Verification:
         return verify_snapshot(source.path, progress)
 
 
-def inspect_file(
-    source: ReadableSnapshot, reporter: Reporter, *, initial_cluster: str | None, token: str, bump: int | None
-) -> Inspection:
-    """Describe a snapshot and its contents.
+@dataclass(frozen=True, slots=True)
+class InspectRequest:
+    """A snapshot to describe.
 
-    With ``initial_cluster`` and ``token``, also predict the cluster id and the member ids after a restore. With
-    ``bump``, also predict the HashKV after a restore that raises the revision by that amount.
-
-    Raises UsageError for invalid arguments, and SnapshotError (exit code 3) if the file is not intact.
+    Attributes:
+        initial_cluster: With ``token``, predicts the cluster id and the member ids after a restore.
+        bump: Predicts the HashKV after a restore that raises the revision by this amount.
     """
+
+    snapshot: SnapshotRequest
+    initial_cluster: str | None
+    token: str
+    bump: int | None
+
+
+async def inspect(request: InspectRequest, session: Session) -> Inspection:
+    """Describe the snapshot and its contents. Raises SnapshotError if the file is not intact."""
     ids = None
-    if initial_cluster:
+    if request.initial_cluster:
         try:
-            ids = ids_after_restore(parse_initial_cluster(initial_cluster), token)
+            ids = ids_after_restore(parse_initial_cluster(request.initial_cluster), request.token)
         except ValueError as error:
             raise UsageError(str(error), suggest_external("orchestrator", "snapshot", "inspect", "--help")) from error
-    reporter.note(f"reading {source.address}")
+    source = await load_snapshot(request.snapshot, session)
+    session.reporter.note(f"reading {source.address}")
     reader = ContentsReader()
-    with reading_progress(source.path, reporter) as progress:
+    with interruptible(), reading_progress(source.path, session.reporter) as progress:
         snapshot = open_snapshot(source.path, reader, allow_unhashed=True, progress=progress)
     return Inspection(
         path=source.address,
@@ -50,5 +72,31 @@ def inspect_file(
         ),
         contents=reader.result(),
         ids=ids,
-        bump=None if bump is None else predict_bump(snapshot.keys, bump),
+        bump=None if request.bump is None else predict_bump(snapshot.keys, request.bump),
     )
+
+
+@dataclass(frozen=True, slots=True)
+class SaveRequest:
+    snapshot: SnapshotRequest
+    to: Path
+
+    def __post_init__(self) -> None:
+        if self.snapshot.replay is None:
+            raise UsageError("--at is empty: name a revision, a time, end or before:KIND/NAME")
+        if self.to.exists():
+            raise UsageError(f"{self.to} already exists: choose another name")
+        if not self.to.parent.is_dir():
+            raise UsageError(f"cannot write {self.to}: there is no directory {self.to.parent}")
+
+
+async def save_replay(request: SaveRequest, session: Session) -> SavedReplay:
+    snapshot = await load_snapshot(request.snapshot, session)
+    assert snapshot.replay is not None
+    with interruptible():
+        save_snapshot(snapshot, request.to)
+        facts = open_snapshot(request.to).facts
+    if not snapshot.replay.is_confirmed:
+        advice = "delete it, and replay again with -i or --etcd FILE"
+        session.warn(f"no real etcd has confirmed {request.to}, so `restore` will refuse it; {advice}")
+    return SavedReplay(str(request.to), facts, snapshot.replay)

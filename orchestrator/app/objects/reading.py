@@ -1,4 +1,4 @@
-"""The `snapshot ls` and `snapshot get` commands: read a snapshot's Kubernetes objects without etcd or a cluster."""
+"""Read a snapshot's Kubernetes objects without etcd or a cluster."""
 
 from __future__ import annotations
 

@@ -1,86 +1,128 @@
-"""The `recover` command: connect to an API server, plan a recovery, confirm it, and write the objects.
+"""The `recover` command: plan a recovery, confirm it, and write the objects through an API server.
 
-A recovery recreates selected objects from a snapshot through the API server. Unlike a restore, it stops nothing.
+Unlike a restore, a recovery stops nothing.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+import asyncio
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.objects.at_rest import EncryptionKeys
-from orchestrator.app.objects.encryption_keys import resolve_keys
+from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.objects.kubectl import Kubectl
+from orchestrator.adapters.screen.layout import print_summary
+from orchestrator.adapters.screen.reporters import stderr_console
+from orchestrator.app.objects.api_servers import find_ready_api_server
+from orchestrator.app.objects.browse import show_replay
+from orchestrator.app.objects.encryption_keys import KeySource
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
+from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
+from orchestrator.app.session.confirm import confirm_name
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.core.objects.recovery import WRITE_ACTIONS, RecoveryOutcome, RecoveryPlan
-from orchestrator.errors import OrchestratorError
-from orchestrator.ports import ApiClient, Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session, refuse_wrong_name
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
+from orchestrator.core.report.output import Export
+from orchestrator.core.report.recovery import RecoveryResult
+from orchestrator.engine.stop import interruption_error
+from orchestrator.ports import ApiClient
 
 
 @dataclass(frozen=True, slots=True)
-class RecoverySession:
-    """A snapshot, and the API server that receives its objects.
+class RecoverRequest:
+    """Objects to recover.
 
     Attributes:
-        keys: The encryption keys. If this is a cluster instead, the keys are fetched from its masters as soon as an
-            encrypted object is read.
+        kubeconfig: Without it, a master sends the requests.
+        confirm: The cluster's name, if the operator has confirmed in advance.
+        show_secrets: Whether exported manifests include Secrets.
     """
 
-    api: ApiClient
-    cluster_name: str
-    snapshot: ReadableSnapshot
-    keys: EncryptionKeys | Cluster
-    reporter: Reporter
-
-    async def recover(
-        self, request: RecoveryRequest, confirm: Callable[[RecoveryPlan], Awaitable[None]] | None
-    ) -> tuple[RecoveryPlan, RecoveryOutcome | None]:
-        """Plan the recovery, call ``confirm``, and write the objects unless ``confirm`` raises an error.
-
-        If ``confirm`` is None or there is nothing to write, return the plan with None as the outcome.
-        """
-        store = open_intact_store(self.snapshot.path, self.reporter, allow_unhashed="unhashed" in request.overrides)
-        live = LiveApi(self.api, SystemClock(), self.reporter)
-        recovery = await plan_recovery(live, RecoverySource(store, self._load_keys), request)
-        if not (confirm and recovery.items_to_write):
-            return recovery, None
-        await confirm(recovery)
-        return recovery, await apply_recovery(live, recovery)
-
-    async def _load_keys(self) -> EncryptionKeys:
-        return self.keys if isinstance(self.keys, EncryptionKeys) else await resolve_keys(self.keys, None)
+    source: SnapshotRequest | HistoryRequest
+    selection: RecoveryRequest
+    kubeconfig: Path | None = None
+    encryption_config: str | None = None
+    confirm: str | None = None
+    dry_run: bool = False
+    show_secrets: bool = False
 
 
-@asynccontextmanager
-async def session_on_master(
-    source_context: AbstractAsyncContextManager[tuple[Cluster, ReadableSnapshot]], encryption_config: str | None
-) -> AsyncIterator[RecoverySession]:
-    """Connect to the cluster, and yield a session that reaches the API server through a master."""
-    from orchestrator.app.objects.api_servers import (
-        find_ready_api_server,  # imports SSH, which `--kubeconfig` does not need
-    )
+async def recover_objects(request: RecoverRequest, session: Session) -> RecoveryResult:
+    try:
+        result, live = await _plan(request, session)
+        if request.dry_run:
+            return result
+        if result.plan.items_to_write:
+            with session.reporter.suspended():
+                print_summary(stderr_console(), result)
+                await confirm_name(result.cluster, request.confirm)
+            result = replace(result, outcome=await apply_recovery(live, result.plan))
+    except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
+        message = "interrupted; the objects created so far remain, and the same command continues the recovery"
+        raise interruption_error(message) from error
+    next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
+    return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
 
-    async with source_context as (cluster, source):
-        keys = await resolve_keys(cluster, encryption_config) if encryption_config else cluster
-        yield RecoverySession(
-            await find_ready_api_server(cluster), cluster.inventory.cluster, source, keys, cluster.reporter
-        )
+
+async def export_manifests(request: RecoverRequest, session: Session) -> Export:
+    """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do."""
+    result, _ = await _plan(request, session)
+    with session.reporter.suspended():
+        print_summary(stderr_console(), result)
+    manifests = []
+    for item in result.plan.items_to_write:
+        key = item.key
+        if item.action is RecoveryAction.RECONNECT and key.resource == VOLUMES:
+            session.warn(f"volume {key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
+        elif key.resource == "secrets" and item.action is RecoveryAction.CREATE and not request.show_secrets:
+            session.warn(f"Secret {key.full_name} left out: add --show-secrets")
+        elif item.action is RecoveryAction.CREATE:
+            manifests.append(dict(item.value))
+        if item.pending_owners or (item.action is RecoveryAction.RECONNECT and key.resource != VOLUMES):
+            session.warn(f"{key.resource} {key.full_name} lacks its owner reference: run this without -o to set it")
+    # The exit code must not suggest that objects were written.
+    unwritten = tuple(item for item in result.plan.items if item.action not in WRITE_ACTIONS)
+    error = recovery_error(replace(result.plan, items=unwritten, missing_dependencies={}), RecoveryOutcome({}), None)
+    return Export("---\n".join(map(write_yaml, manifests)), error)
 
 
-def manifest_export_error(recovery: RecoveryPlan) -> OrchestratorError | None:
-    """Return the error to raise after the objects were printed as manifests (`-o yaml`), or None if there is none.
+async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi]:
+    if isinstance(request.source, SnapshotRequest):
+        snapshot = await load_snapshot(request.source, session)
+    else:
+        snapshot = await reconstruct_objects(request.source, session)
+    keys = await KeySource.open(request.encryption_config, session)
+    api, name = await _connect_api(request, session)
+    show_replay(snapshot, session)
+    store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
+    live = LiveApi(api, SystemClock(), session.reporter)
+    plan = await plan_recovery(live, RecoverySource(store, keys.fetch), request.selection)
+    options = _follow_up_options(request, snapshot, session)
+    return RecoveryResult(snapshot.address, name, plan, replay=snapshot.replay, options=options), live
 
-    The error's exit code never suggests that objects were written to the cluster.
-    """
-    unwritten = tuple(item for item in recovery.items if item.action not in WRITE_ACTIONS)
-    return recovery_error(replace(recovery, items=unwritten, missing_dependencies={}), RecoveryOutcome({}), None)
+
+async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiClient, str]:
+    """Return a client and the name of its cluster."""
+    if request.kubeconfig is None:
+        return await find_ready_api_server(session), session.inventory.cluster
+    kubectl = session.cleanup.enter_context(Kubectl(request.kubeconfig))
+    refuse_wrong_name(kubectl.cluster, request.confirm)
+    return kubectl, kubectl.cluster
+
+
+def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot, session: Session) -> tuple[str, ...]:
+    source, inventory = request.source, session.inventory_path
+    options = ["--kubeconfig", str(request.kubeconfig)] if request.kubeconfig else []
+    options += ["-i", str(inventory)] if inventory else []
+    options += ["--snapshot", source.typed] if isinstance(source, SnapshotRequest) and not snapshot.replay else []
+    options += [word for name in request.selection.overrides for word in ("--override", name)]
+    options += ["--identity", str(source.identity)] if source.identity else []
+    options += ["--encryption-config", request.encryption_config] if request.encryption_config else []
+    options += ["--snapshot", snapshot.address] if snapshot.replay else []  # by then, `latest` may be newer
+    return (*options, *snapshot.point_options)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.rehearsal.etcd import copy_binaries
-from orchestrator.app.sources.locations import private_spool
+from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.core.rehearsal.api import API_SERVER_BINARY
 from orchestrator.errors import UsageError
 from orchestrator.ports import Reporter

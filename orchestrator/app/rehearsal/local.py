@@ -16,10 +16,9 @@ from urllib.parse import quote
 from orchestrator.adapters.rehearsal.api_server import ApiServerBinary, TemporaryApiServer, find_api_server
 from orchestrator.adapters.rehearsal.etcd import EtcdBinaries, TemporaryEtcd, find_etcd_binaries
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.stores.spool import Spool
+from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
-from orchestrator.app.sources.locations import private_spool
 from orchestrator.core.rehearsal.api import (
     API_READY_TIMEOUT_S,
     API_SERVER_BINARY,

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.replay.wal import WalAccess
-from orchestrator.app.sources.locations import private_spool
+from orchestrator.app.replay.wal import WalAccess, open_wal
+from orchestrator.app.session.session import Session
 from orchestrator.core.replay.changes import ChangeFilter, list_changes
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import in_order_of_preference
@@ -78,10 +79,20 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
     raise RefusedError(f"no WAL can be read: {gap}")
 
 
-async def find_changes(wal: WalAccess, wanted: ChangeFilter, recover_options: Sequence[str]) -> ChangesDocument:
-    """List the wanted changes. ``recover_options`` go into the commands that undo a deletion."""
-    with private_spool() as spool:
-        async with infer_writes(wal, wanted.may_want, spool) as writes:
-            changes = list_changes(writes.log.writes(), writes.prefix, wanted)
+@dataclass(frozen=True, slots=True)
+class ChangesRequest:
+    wanted: ChangeFilter
+    wal_directories: Sequence[Path] = ()
+    identity: Path | None = None
+
+
+async def find_changes(request: ChangesRequest, session: Session) -> ChangesDocument:
+    cluster = None if request.wal_directories else await session.cluster()
+    wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster)
+    async with infer_writes(wal, request.wanted.may_want, session.new_spool()) as writes:
+        changes = list_changes(writes.log.writes(), writes.prefix, request.wanted)
     notes = list(filter(None, (writes.gap, writes.end_note, wal.unread_note)))
-    return changes_document(changes, writes.log, writes.sources, notes, recover_options)
+    options = ["-i", str(session.inventory_path)] if session.inventory_path else []
+    options += [word for directory in request.wal_directories for word in ("--wal", str(directory))]
+    options += ["--identity", str(request.identity)] if request.identity else []
+    return changes_document(changes, writes.log, writes.sources, notes, options)

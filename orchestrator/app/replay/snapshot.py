@@ -10,13 +10,14 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.replay.files import RequestRecorder, open_scratch, write_snapshot
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.checks import check_replay
+from orchestrator.app.replay.real_etcd import RealEtcd, find_real_etcd
 from orchestrator.app.replay.wal import WalAccess, open_wal
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
 from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
@@ -35,10 +36,6 @@ from orchestrator.etcd.wire import WireError
 from orchestrator.formats import FormatError
 from orchestrator.kubernetes.registry import KeyCounter
 from orchestrator.ports import Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.app.replay.real_etcd import RealEtcd
-    from orchestrator.app.session.cluster import Cluster
 
 _CONFIRMED_TRANSACTION = 3
 """bbolt's transaction number in a confirmed file. Any small number works; a fixed one makes the file reproducible."""
@@ -74,18 +71,17 @@ class ReplayRequest:
 
 
 async def replay_snapshot(
-    source: ReadableSnapshot, request: ReplayRequest, spool: Spool, reporter: Reporter, cluster: Cluster | None
+    source: ReadableSnapshot, request: ReplayRequest, wal: WalAccess, spool: Spool
 ) -> ReadableSnapshot:
     """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact."""
-    wal = await open_wal(request.wal_directories, reporter, cluster, source.address)
-    base, prefix = _open_base(source, reporter, allow_unhashed=request.allow_unhashed)
+    base, prefix = _open_base(source, wal.reporter, allow_unhashed=request.allow_unhashed)
     real_etcd = _choose_real_etcd(base, wal, request)
     path = spool.part_path("replayed")
     async with _replay_wal(source, base, wal, spool, records_requests=bool(real_etcd)) as replayed:
         replay, sequence = replayed.replay, replayed.sequence
         position = locate(replay, request.point, prefix, replayed.stop_reason)
         checks = await check_replay(replay, sequence, wal)
-        reporter.note(f"writing the snapshot of revision {position.revision}")
+        wal.reporter.note(f"writing the snapshot of revision {position.revision}")
         writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
         if real_etcd:
             real, facts = await asyncio.gather(
@@ -123,14 +119,16 @@ async def replay_snapshot(
     )
 
 
-async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, spool: Spool, cluster: Cluster) -> Path:
+async def repeat_replay(
+    source: ReadableSnapshot, facts: ReplayFacts, identity: Path | None, spool: Spool, cluster: Cluster
+) -> Path:
     """Rebuild a plan's snapshot. The caller compares the sha256 with the plan's, so no second confirmation is needed.
 
     The plan's WAL directories are on the laptop that made the plan. If none of them exists here, the masters' WALs are
     used. Raises RefusedError if no WAL reaches the plan's point any more.
     """
     directories = [Path(directory) for directory in facts.wal_directories if os.path.isdir(directory)]  # noqa: PTH112, ASYNC240
-    wal = await open_wal(directories, cluster.reporter, cluster, facts.base)
+    wal = await open_wal(directories, identity, cluster.reporter, cluster, facts.base)
     base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
     path = spool.part_path("replayed")
     async with _replay_wal(source, base, wal, spool, records_requests=False) as replayed:
@@ -197,8 +195,6 @@ def _start_replay(
 def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayRequest) -> RealEtcd | None:
     if request.confirmation is Confirmation.SKIP:
         return None
-    from orchestrator.app.replay.real_etcd import find_real_etcd  # imports SSH, which reading objects does not need
-
     real_etcd = find_real_etcd(base, wal, request.etcd)
     if real_etcd is None and request.confirmation is Confirmation.REQUIRED:
         raise UsageError("no real etcd can confirm the replay: name a binary that runs on this laptop with --etcd FILE")

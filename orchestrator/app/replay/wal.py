@@ -10,9 +10,9 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -25,9 +25,6 @@ from orchestrator.core.text import printable
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES
 from orchestrator.ports import Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
 
 MAX_LISTING_BYTES = 32 << 20
 """The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
@@ -48,6 +45,7 @@ class WalAccess:
     cluster: Cluster | None = None
     facts_by_host: Mapping[str, HostFacts] = field(default_factory=dict)
     unread: Mapping[str, str] = field(default_factory=dict)
+    identity: Path | None = None
 
     @property
     def unread_note(self) -> str:
@@ -73,15 +71,15 @@ class WalAccess:
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
                 raise WalError(printable(output.detail or output.stderr[:200].decode("utf-8", "replace")))
-            return unpack_segment(output.stdout, path)
+            return unpack_segment(output.stdout, path, self.identity)
         try:
-            return unpack_segment(read_segment_file(Path(path)), path)
+            return unpack_segment(read_segment_file(Path(path)), path, self.identity)
         except OSError as error:
             raise WalError(error.strerror) from error
 
 
 async def open_wal(
-    directories: Sequence[Path], reporter: Reporter, cluster: Cluster | None, base: str = ""
+    directories: Sequence[Path], identity: Path | None, reporter: Reporter, cluster: Cluster | None, base: str = ""
 ) -> WalAccess:
     """Find the WAL in these directories or, if none are given, on the cluster's masters. Raises UsageError.
 
@@ -89,14 +87,14 @@ async def open_wal(
     """
     local = [source for directory in directories for source in find_local_sources(directory)]
     if cluster is None:
-        return WalAccess(local, reporter)
+        return WalAccess(local, reporter, identity=identity)
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     if local:
-        return WalAccess(local, reporter, cluster, observation.facts_by_host)
+        return WalAccess(local, reporter, cluster, observation.facts_by_host, identity=identity)
     location = parse_location(base)
     base_directory = posixpath.dirname(location.path) if isinstance(location, HostLocation) else ""
     sources, unread = await _list_wals(cluster, observation.facts_by_host, base_directory)
-    return WalAccess(sources, reporter, cluster, observation.facts_by_host, observation.reasons | unread)
+    return WalAccess(sources, reporter, cluster, observation.facts_by_host, observation.reasons | unread, identity)
 
 
 async def _list_wals(

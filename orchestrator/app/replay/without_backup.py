@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.replay.files import write_snapshot
@@ -15,7 +16,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_claimed
-from orchestrator.app.sources.locations import private_spool
+from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.inference import InferredLog
@@ -27,18 +28,25 @@ from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.registry import KeyCounter
 
 
-async def reconstruct_objects(
-    cluster: Cluster, points: Sequence[Point], wal_directories: Sequence[Path], spool: Spool
-) -> ReadableSnapshot:
-    """Write the objects as they were at the earliest of the points into the spool, as a snapshot for `recover`.
+@dataclass(frozen=True, slots=True)
+class HistoryRequest:
+    """The moments that the operator means, if there is no backup. Without directories, the masters' WALs are read."""
+
+    points: Sequence[Point]
+    wal_directories: Sequence[Path] = ()
+    identity: Path | None = None
+
+
+async def reconstruct_objects(request: HistoryRequest, session: Session) -> ReadableSnapshot:
+    """Write the objects as they were at the earliest of the points as a snapshot for `recover`.
 
     The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
     """
-    keys = KeyCounter()
+    cluster, spool, keys, points = await session.cluster(), session.new_spool(), KeyCounter(), request.points
     present = open_snapshot(await _take_snapshot(cluster, spool), keys)
     with suppress(RefusedError):
         return _write_reconstruction(present, None, points, keys.prefix(), spool)
-    wal = await open_wal(wal_directories, cluster.reporter, cluster)
+    wal = await open_wal(request.wal_directories, request.identity, cluster.reporter, cluster)
     async with infer_writes(wal, ChangeFilter().may_want, spool) as writes:
         if writes.gap:
             raise RefusedError(
@@ -81,13 +89,3 @@ def _write_reconstruction(
         f"{source} at revision {revision}: {' and '.join(map(describe_point, points))}",
         point_options=("--at", str(revision)),
     )
-
-
-@asynccontextmanager
-async def connect_without_backup(
-    points: Sequence[Point], wal_directories: Sequence[Path], cluster_context: AbstractAsyncContextManager[Cluster]
-) -> AsyncIterator[tuple[Cluster, ReadableSnapshot]]:
-    """Connect to the cluster, and yield it with the reconstructed objects."""
-    async with cluster_context as cluster:
-        with private_spool() as spool:
-            yield cluster, await reconstruct_objects(cluster, points, wal_directories, spool)

@@ -2,28 +2,54 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.app.restore.planning import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
+from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.app.session.session import Session
 from orchestrator.core.checks.join import check_join, check_join_disk_space, healthy_peers
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.engine.observe import read_text
-from orchestrator.errors import RefusedError
+from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.ports import HostReadError
 
 _RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member"))
 """The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
+
+
+@dataclass(frozen=True, slots=True)
+class JoinRequest:
+    host: str
+    overrides: frozenset[str]
+    etcd: Path | None
+    dry_run: bool
+
+
+async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPreview:
+    session.inventory.master(request.host)  # refuses another name before the first login
+    cluster = await session.cluster()
+    plan = await plan_join(cluster, request.host, request.overrides, request.etcd)
+    if request.dry_run:
+        return PlanPreview(plan, (), session.shell_line(suggest_command("join", request.host)), session.verbose)
+    await confirm_plan(session, plan)
+    completed = await run_plan(cluster, plan)
+    await report_agent_result(cluster, plan, request.host)
+    return completed
 
 
 async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd: Path | None = None) -> Plan:

@@ -1,4 +1,4 @@
-"""The `plan` command: check every host and build the plan of a restore, without changing anything."""
+"""Check every host and build the plan of a restore, without changing anything."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -35,45 +35,38 @@ from orchestrator.core.plans.summary import (
 )
 from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
+from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.errors import RefusedError, UsageError, suggest_external
+from orchestrator.errors import RefusedError, UsageError, suggest_command, suggest_external
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
 
 
 @dataclass(frozen=True, slots=True)
-class PlanWithCost:
-    """A restore plan together with its detailed cost, which is the data that the restore will lose.
+class PlanRequest:
+    """A restore to plan.
 
     Attributes:
-        rows: The affected objects by resource and namespace. The rows are shown, but are not saved with the plan.
+        strategy: "aided" (the distribution's agent restores the data), "manual" (etcd's own tool does), or empty for
+            the default.
+        tool: A local etcdutl binary to upload.
+        take_over: The id of an unfinished run that this restore replaces.
+        lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
     """
 
-    plan: Plan
-    rows: tuple[ResourceCost, ...]
+    snapshot: SnapshotRequest
+    overrides: frozenset[str] = frozenset()
+    strategy: str = ""
+    tool: Path | None = None
+    take_over: str = ""
+    lists_objects: bool = False
 
 
-async def make_plan(
-    cluster: Cluster,
-    source: ReadableSnapshot,
-    overrides: frozenset[str],
-    inventory_path: Path | str = "",
-    *,
-    strategy: str = "",
-    tool: Path | None = None,
-    every_name: bool = False,
-    take_over: str = "",
-) -> PlanWithCost:
-    """Check the cluster and build the plan of a restore.
-
-    ``strategy`` is "aided" (the distribution's agent restores the data), "manual" (etcd's own tool does), or empty for
-    the default. ``tool`` is a local etcdutl binary to upload. With ``every_name``, the result names every affected
-    object. ``take_over`` is the id of an unfinished run that this restore replaces.
-
-    Raises OrchestratorError if no plan can be made.
-    """
-    strategy_name = resolve_strategy(cluster, strategy)
-    uploaded_tool = describe_tool(tool) if tool else None
+async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
+    """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
+    overrides, take_over = request.overrides, request.take_over
+    strategy_name = resolve_strategy(cluster, request.strategy)
+    uploaded_tool = describe_tool(request.tool) if request.tool else None
     scan = scan_snapshot(cluster, source.path, overrides)
     _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
@@ -83,20 +76,25 @@ async def make_plan(
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
     options = selection_options(cluster.inventory, source.address, overrides, take_over)
-    plan_options = strategy_options(strategy_name if strategy else "", uploaded_tool)
+    plan_options = strategy_options(strategy_name if request.strategy else "", uploaded_tool)
     refuse_blocked(preflight.findings, options, [*source.point_options, *plan_options])
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing = await asyncio.gather(
-        discover_links_and_wals(cluster, masters), compute_cost(cluster, scan, masters, every_name=every_name)
+        discover_links_and_wals(cluster, masters),
+        compute_cost(cluster, scan, masters, every_name=request.lists_objects),
     )
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
-    fields = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
+    fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
     live_revision = max(facts.member.revision for facts in masters.values())
     fields["wal_hint"] = "" if source.replay else describe_roll_forward(scan.facts, wals, live_revision)
-    return PlanWithCost(plan.model_copy(update=fields), costing.rows)
+    plan = plan.model_copy(update=fields)
+    options = selection_options(plan.inventory, source.address, plan.overrides, plan.undoes)
+    options += [*plan.replay_options, *strategy_options(plan.strategy, plan.tool), *request.snapshot.identity_options]
+    next_command = suggest_command("restore", *options).to_shell(cluster.inventory_path)
+    return PlanPreview(plan, costing.rows, next_command, lists_objects=request.lists_objects)
 
 
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:

@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.archive import write_host_archive
+from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.app.session.session import Session
 from orchestrator.app.sources.archives import Archive, open_archive
 from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.backups.host_changes import (
@@ -35,33 +38,40 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import query_script
+from orchestrator.core.report.backups import PutBackPlan
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.errors import RefusedError, suggest_command
 
 _RUNNING_STATES = ("active", "activating", "reloading")
 
 
 @dataclass(frozen=True, slots=True)
-class PutBackPlan:
-    """The plan of a put-back, and the comparison from which the plan was made.
+class PutBackRequest:
+    """``preview`` is called with the differences before the operator is asked."""
 
-    Attributes:
-        plan: The plan, or None if no file differs.
-        states: How each file compares with the archive, by master and path.
-        not_in_archive: The masters for which the archive has no files.
-    """
-
-    plan: Plan | None
-    states: Mapping[str, Mapping[str, FileState]]
-    not_in_archive: tuple[str, ...] = ()
+    address: str
+    identity: Path | None
+    dry_run: bool
+    preview: Callable[[PutBackPlan], None]
 
 
-async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) -> PutBackPlan:
+async def put_back(request: PutBackRequest, session: Session) -> CompletedRun | PutBackPlan:
+    cluster = await session.cluster()
+    planned = await plan_put_back(cluster, request.address, request.identity)
+    if request.dry_run or not planned.plan:
+        return planned
+    request.preview(planned)
+    await confirm_plan(session, planned.plan)
+    return await run_plan(cluster, planned.plan, Attempt(RunOptions(identity=request.identity)))
+
+
+async def plan_put_back(cluster: Cluster, address: str, identity: Path | None = None) -> PutBackPlan:
     """Plan to write the archived files that are missing or different on the masters, without changing anything.
 
     ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, or if the
     control plane is running on a host whose files would change.
     """
-    archive = await open_archive(address, cluster)
+    archive = await open_archive(address, identity, cluster)
     if archive.about.cluster != cluster.inventory.cluster:
         raise RefusedError(f"{address} is of cluster {archive.about.cluster}, not of {cluster.inventory.cluster}")
     cluster.require_masters_connected()
@@ -71,13 +81,13 @@ async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) ->
     states, changes = await _compare_hosts(cluster, archive, observation.facts_by_host)
     not_in_archive = tuple(name for name in names if name not in archive.files)
     if not changes:
-        return PutBackPlan(None, states, not_in_archive)
+        return PutBackPlan(states, not_in_archive)
     run, upload_bytes = new_run_id(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
     phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
     estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
-    paths = {"snapshot_path": archive.address, "inventory_path": str(inventory_path)}
+    paths = {"snapshot_path": archive.address, "inventory_path": cluster.inventory_path}
     plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, observation.facts_by_host, phases, estimate)
-    return PutBackPlan(plan.model_copy(update=paths), states, not_in_archive)
+    return PutBackPlan(states, not_in_archive, plan.model_copy(update=paths))
 
 
 async def _compare_hosts(

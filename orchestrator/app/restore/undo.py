@@ -16,16 +16,18 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.app.restore.put_back import plan_undo_put_back
-from orchestrator.app.runs.execute import CompletedRun, run_plan
+from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
 from orchestrator.app.runs.leftovers import find_leftovers
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.session import Session
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
@@ -34,6 +36,8 @@ from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo, with_member_paths
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.past import PastRun, RunHistory, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
@@ -74,6 +78,30 @@ class PlannedUndo:
     target: LoadedRun
     facts_by_host: Mapping[str, HostFacts]
     other_runs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class UndoRequest:
+    kind: UndoKind
+    run: str | None
+    overrides: frozenset[str]
+    options: RunOptions
+    dry_run: bool
+
+
+async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
+    cluster = await session.cluster()
+    planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
+    if request.dry_run:
+        flags = [word for name in planned.plan.overrides for word in ("--override", name)]
+        flags += [word for name in session.without or () for word in ("--without", name)]
+        # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks, so an id changes the plan.
+        named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
+        next_command = session.shell_line(suggest_command(planned.kind, *named, *flags))
+        return PlanPreview(planned.plan, (), next_command, session.verbose)
+    await confirm_plan(session, planned.plan)
+    await confirm_destroyed(session, cluster.inventory.left_out)
+    return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
 
 
 async def plan_undo(
@@ -187,15 +215,6 @@ def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun)
     return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
 
 
-async def execute_undo(undo: PlannedUndo, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
-    """Fence the target run, check that the undo's plan is still valid, and execute that plan.
-
-    ``answers`` are the command-line flags that answer prompts in advance. Raises OrchestratorError.
-    """
-    plan = await fence_and_replan(undo)
-    return await run_plan(undo.target.cluster, plan, answers=answers)
-
-
 async def fence_and_replan(undo: PlannedUndo) -> Plan:
     """Fence the target run, so that none of its steps can start any more, and return the plan of the undo.
 
@@ -213,7 +232,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
 
 async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFacts]:
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
-    observation = await cluster.observe()
+    observation = await cluster.observe(afresh=True)
     if kind is PlanKind.PUT_BACK:  # the masters' configuration is expected to be faulty, or it would not be put back
         return observation.facts_by_host
     refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)

@@ -55,7 +55,7 @@ async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> E
 
 async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
     planned = replace(cluster, inventory=plan.inventory)
-    observation = await planned.observe([host.name for host in plan.inventory.masters])
+    observation = await planned.observe([host.name for host in plan.inventory.masters], afresh=True)
     return {name: facts for name, facts in observation.facts_by_host.items() if facts.member.config}
 
 

@@ -9,18 +9,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TypedDict, Unpack
 
 from orchestrator import __version__
 from orchestrator.adapters.build import build_id
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
+from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.evidence import collect_evidence
-from orchestrator.app.runs.hooks import local_hook_runner
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -35,58 +35,78 @@ from orchestrator.app.runs.served import (
 )
 from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
+from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan
+from orchestrator.core.plans.volumes import PLAN_PATH_ENV
 from orchestrator.core.plans.workers import disrupts_more
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.report.run_report import AttemptResult
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.down import Component, still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events
 from orchestrator.core.text import join_names, parse_rate
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
-from orchestrator.engine.hooks import HookRunner
+from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command, suggest_retry
+from orchestrator.ports import Clock
 
 
 @dataclass(frozen=True, slots=True)
-class CompletedRun:
-    """The result of a run that has reached the end of its plan.
+class RunOptions:
+    """What the operator has chosen for an attempt.
 
     Attributes:
-        total_s: The duration of the whole command, including the checks after the plan's last phase.
-        evidence: What the members contain after a restore.
-        served: The result of checking that the API servers serve the restored data.
-        error: The error to raise after the result is printed. It is set if workers did not become Ready, if the API
-            servers failed their check, or if pods still have watches from before the restore.
-        report: The path of the HTML report.
+        volumes_done: Confirms the pause for the persistent volumes in advance.
+        limit_rate: The laptop's maximum upload rate, as typed.
+        identity: Decrypts the snapshot or the archive, if the attempt has to read it.
     """
 
-    plan: Plan
-    result: RunResult
-    total_s: float
-    evidence: Evidence | None = None
-    served: ApiCheckResult | None = None
-    error: OrchestratorError | None = None
-    report: Path | None = None
+    volumes_done: bool = False
+    limit_rate: str = ""
+    identity: Path | None = None
+
+    @property
+    def answers(self) -> frozenset[str]:
+        return frozenset(("--volumes-done",) if self.volumes_done else ())
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """Where an attempt starts from.
+
+    Attributes:
+        snapshot: A local copy of the snapshot.
+        past: The events of earlier attempts, as the hosts report them.
+        stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
+    """
+
+    options: RunOptions = RunOptions()
+    snapshot: Path | None = None
+    number: int = 1
+    past: Sequence[Event] = ()
+    stored: Plan | None = None
 
 
 class _ImmediateExitError(InterruptedRunError):
     """A second signal or a closed terminal ended the attempt without waiting for its running steps."""
 
 
-async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[AttemptOptions]) -> CompletedRun:
+async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None) -> CompletedRun:
     """Execute one attempt of a plan, write its report, and send notifications.
 
     Raises OrchestratorError, whose suggested command continues the run.
     """
+    attempt = attempt or Attempt()
     try:
-        completed = await _run_attempt(cluster, plan, **options)
+        completed = await _run_attempt(cluster, plan, attempt)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
         raise
@@ -96,48 +116,17 @@ async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[AttemptOption
             error.details = str(path or "")
             await notify(cluster, path)
         raise
-    message = completed.error.message if completed.error else ""
-    end = AttemptResult(completed.result, completed.total_s, completed.evidence, completed.served, message)
-    path = write_attempt_report(plan, cluster.clock, end)
+    path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
-    return replace(completed, report=path)
+    identity = str(attempt.options.identity or "")
+    return replace(completed, report=str(path or ""), inventory=cluster.inventory_path, identity=identity)
 
 
-class AttemptOptions(TypedDict, total=False):
-    """The options of an attempt.
-
-    Attributes:
-        attempt: The number of the attempt, starting at 1.
-        snapshot: The path of a local copy of the snapshot.
-        answers: The command-line flags with which the operator has confirmed pauses and hooks in advance.
-        limit: The maximum upload rate of the laptop, as given to `--limit-rate`.
-        past: The events of earlier attempts, as the hosts report them.
-        stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
-    """
-
-    attempt: int
-    snapshot: Path | None
-    answers: frozenset[str]
-    limit: str
-    past: Sequence[Event]
-    stored: Plan
-
-
-async def _run_attempt(
-    cluster: Cluster,
-    plan: Plan,
-    *,
-    attempt: int = 1,
-    snapshot: Path | None = None,
-    answers: frozenset[str] = frozenset(),
-    limit: str = "",
-    past: Sequence[Event] = (),
-    stored: Plan | None = None,
-) -> CompletedRun:
-    bytes_per_s = parse_rate(limit)
-    attempt_name = new_attempt_name(attempt)
-    journal = _start_journal(cluster, stored or plan, attempt_name)
-    sources = PushSources(cluster, plan, snapshot, is_first_attempt=attempt == 1)
+async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> CompletedRun:
+    bytes_per_s, answers = parse_rate(attempt.options.limit_rate), attempt.options.answers
+    attempt_name, stored = new_attempt_name(attempt.number), attempt.stored or plan
+    journal = _start_journal(cluster, stored, attempt_name)
+    sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     coordinator = Coordinator(
         plan=plan,
@@ -146,7 +135,7 @@ async def _run_attempt(
         clock=cluster.clock,
         journal=journal,
         reporter=cluster.reporter,
-        plan_source=BytesSource((stored or plan).text),
+        plan_source=BytesSource(stored.text),
         open_source=sources.open,
         confirm_pause=lambda pause: _confirm_pause(cluster, pause, answers),
         hooks=HookRunner(
@@ -161,14 +150,14 @@ async def _run_attempt(
         late=cluster.late,
         stop=cluster.stop,
     )
-    _count_earlier_outage(coordinator, merge_events(read_journal(journal.directory), past))
+    _count_earlier_outage(coordinator, merge_events(read_journal(journal.directory), attempt.past))
     try:
         return await _execute_and_verify(cluster, coordinator, journal)
     finally:
         if transfers:
             await transfers.close()
         journal.close()
-        sources.close()
+        await sources.close()
 
 
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
@@ -309,50 +298,62 @@ async def _confirm_pause(cluster: Cluster, pause: Pause, answers: frozenset[str]
         return await ask(f"{pause.question} Type yes to continue: ") == "yes"
 
 
-async def resume(
-    cluster: Cluster,
-    run: str | None,
-    *,
-    snapshot: Path | None = None,
-    answers: frozenset[str] = frozenset(),
-    limit: str = "",
-    confirm: Callable[[Plan], Awaitable[None]],
-) -> CompletedRun:
-    """Continue a run from the state that is stored on its hosts.
+@dataclass(frozen=True, slots=True)
+class ResumeRequest:
+    run: str | None = None
+    snapshot: SnapshotRequest | None = None
+    options: RunOptions = RunOptions()
 
-    ``confirm`` is called if this laptop has never executed the plan, because a master could have forged it. It is also
-    called if the current inventory has more workers than the plan, or a harsher restart policy.
 
-    Raises LockedError if another process is still executing the run.
-    """
+async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
+    """Continue a run from the state on its hosts. Raises LockedError if another process is still executing it."""
+    snapshot = await load_snapshot(request.snapshot, session) if request.snapshot else None
+    cluster = await session.cluster()
+    await confirm_destroyed(session, cluster.inventory.left_out)
+    return await _resume(session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None))
+
+
+async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:
     loaded, plan = await prepare_resume(cluster, run)
     state = loaded.state
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
-        return CompletedRun(loaded.plan, RunResult(), cluster.clock.monotonic() - cluster.started_s)
+        total_s = cluster.clock.monotonic() - cluster.started_s
+        return CompletedRun(loaded.plan, RunResult(), total_s, inventory=cluster.inventory_path)
+    # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
+    # workers than the plan, or a harsher restart policy.
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
-        await confirm(plan)
-    return await run_plan(
-        loaded.cluster,
-        plan,
-        attempt=state.newest_attempt + 1,
-        snapshot=snapshot,
-        answers=answers,
-        limit=limit,
-        past=state.events,
-        stored=loaded.plan,
-    )
+        await confirm_plan(session, plan)
+    attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
+    return await run_plan(loaded.cluster, plan, attempt)
 
 
-async def restart_workers(cluster: Cluster, policy: str, *, confirm: Callable[[Plan], Awaitable[None]]) -> CompletedRun:
+async def restart_workers(policy: str, session: Session) -> CompletedRun:
     """Resume the run that still has workers to restart, or else restart all workers.
 
     ``policy`` overrides the restart policy of the inventory, unless it is empty.
     """
+    cluster = await session.cluster()
+    await confirm_destroyed(session, cluster.inventory.left_out)
     unfinished = await find_run_awaiting_workers(cluster, policy)
     cluster = with_restart_policy(cluster, policy)
     if unfinished:
-        return await resume(cluster, unfinished.run, confirm=confirm)
+        return await _resume(session, cluster, unfinished.run, Attempt())
     plan = await plan_workers(cluster)
-    await confirm(plan)
+    await confirm_plan(session, plan)
     return await run_plan(cluster, plan)
+
+
+def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHook:
+    """Return a function that runs a hook on the laptop.
+
+    ``directory`` is the run's directory on the laptop, which contains the plan. Each hook's output is written there, to
+    a log that is named after the hook and ``attempt``.
+    """
+
+    async def run(hook: LocalHook, name: str) -> ActionOutcome:
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
+        env = inherited | hook.env | {PLAN_PATH_ENV: str(directory / "plan.json")}
+        return await run_local_command(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)
+
+    return run

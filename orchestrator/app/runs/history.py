@@ -23,7 +23,7 @@ from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_blocked
-from orchestrator.core.checks import check_left_out_masters
+from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.hosts.parse_host import parse_claim
@@ -222,7 +222,7 @@ def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
 
 async def require_masters_lost(cluster: Cluster, names: Collection[str]) -> None:
     """Raise RefusedError if one of these masters is reachable and has etcd data. Only a lost master may be left out."""
-    observation = await cluster.observe(names)
+    observation = await cluster.observe(names, afresh=True)
     refuse_blocked(tuple(check_left_out_masters(cluster.inventory, observation.facts_by_host)))
 
 

@@ -5,6 +5,10 @@ A run is the execution of one plan. It is open for as long as it keeps the maste
 
 from __future__ import annotations
 
+from asyncio import CancelledError
+from collections.abc import Callable
+from contextlib import suppress
+
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.runs.history import (
     RunState,
@@ -14,17 +18,61 @@ from orchestrator.app.runs.history import (
     query_run_facts,
     require_run,
 )
-from orchestrator.app.runs.outage import down_in_run
+from orchestrator.app.runs.outage import down_in_cluster, down_in_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
+from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.report.run_status import RunStatus, summarize_status
+from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
 from orchestrator.core.runs.past import ObservedRun, RunHistory
-from orchestrator.core.runs.timeline import Event, find_outage, merge_events
+from orchestrator.core.runs.timeline import find_outage, merge_events
 from orchestrator.errors import HaltedError
+
+RECENT_RUN_COUNT = 5
+"""The number of past runs that `status` lists if no run is open."""
+WATCH_INTERVAL_S = 5.0
+
+
+async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
+    """Return the state of the run, or of the open run. If none is open, return the recent runs."""
+    cluster = await session.cluster()
+    run_and_plan = await find_run_and_plan(cluster, run)
+    if run_and_plan is None:
+        return await list_runs(RECENT_RUN_COUNT, session)
+    state, plan = run_and_plan
+    events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
+    outage, down = find_outage(plan, merge_events(events, state.events)), await down_in_run(cluster, state, plan)
+    return RunStatus(
+        plan,
+        state.records,
+        state.claims,
+        summarize_status(plan, state.records, state.claims, state.undone_by, outage, cluster.clock.time(), down),
+        events,
+        state.undone_by,
+        unreachable=tuple(sorted(cluster.connections.failures)),
+        inventory=cluster.inventory_path,
+        shows_history=bool(session.verbose),
+    )
+
+
+async def watch_status(run: str | None, session: Session, show: Callable[[RunStatus | RunList], None]) -> None:
+    """Show the status again and again, until the run is complete."""
+    show(status := await read_status(run, session))
+    with suppress(CancelledError):  # Ctrl-C is the normal way to stop watching
+        while isinstance(status, RunStatus) and status.summary.is_open:
+            await (await session.cluster()).clock.sleep(WATCH_INTERVAL_S)
+            show(status := await read_status(run, session))
+
+
+async def list_runs(limit: int | None, session: Session) -> RunList:
+    cluster = await session.cluster()
+    history, down = await read_history(cluster, limit), await down_in_cluster(cluster)
+    unreachable, now_s = tuple(sorted(cluster.connections.failures)), cluster.clock.time()
+    return RunList(cluster.inventory.cluster, history, unreachable, down, now_s, cluster.inventory_path, bool(limit))
 
 
 async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
@@ -42,16 +90,6 @@ async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState
         await cluster.connect_workers()
         state = await require_run(cluster, state.run)
     return state, plan
-
-
-async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StatusSummary, tuple[Event, ...]]:
-    """Return a summary of a run's progress, and the events that this laptop has logged for the run."""
-    events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
-    downtime = find_outage(plan, merge_events(events, state.events))
-    down = await down_in_run(cluster, state, plan)
-    return summarize_status(
-        plan, state.records, state.claims, state.undone_by, downtime, cluster.clock.time(), down
-    ), events
 
 
 async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -16,8 +15,9 @@ from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSou
 from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.app.replay.snapshot import repeat_replay
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.archives import archive_push_sources
-from orchestrator.app.sources.locations import fetch_snapshot, private_spool
 from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocation, SftpLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
@@ -43,10 +43,14 @@ class PushSources:
     plan: Plan
     snapshot: Path | None
     is_first_attempt: bool
+    identity: Path | None = None
     _file: FileSource | None = field(default=None)
     _archive: dict[str, BytesSource] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    _stack: ExitStack = field(default_factory=ExitStack)
+    _session: Session = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._session = Session.on(self.cluster)
 
     async def open(self, push: Push) -> PushSource:
         """Return the source of a push. Raises UsageError or HaltedError if its bytes are not available."""
@@ -61,14 +65,16 @@ class PushSources:
                 self._file = await self._from_laptop(push.sha256)
         return self._file or await self._from_any_master(push) or await self._from_original_address(push)
 
-    def close(self) -> None:
+    async def close(self) -> None:
         """Delete the temporary copies on the laptop."""
-        self._stack.close()
+        await self._session.cleanup.aclose()
 
     async def _from_archive(self, push: Push) -> PushSource:
         """Return one master's files from the archive, which is read and decrypted only once for all masters."""
         async with self._lock:
-            self._archive = self._archive or await archive_push_sources(self.plan.snapshot_path, self.cluster)
+            self._archive = self._archive or await archive_push_sources(
+                self.plan.snapshot_path, self.identity, self.cluster
+            )
         if push.sha256 not in self._archive:
             raise UsageError(f"{self.plan.snapshot_path} has changed: it is not the archive of run {self.plan.run}")
         return self._archive[push.sha256]
@@ -141,9 +147,7 @@ class PushSources:
             )
         async with self._lock:
             if self._file is None:
-                fetched = await fetch_snapshot(
-                    location, self._stack.enter_context(private_spool()), self.cluster.reporter
-                )
+                fetched = await load_snapshot(SnapshotRequest(location, self.identity), self._session)
                 source = FileSource(fetched.path)
                 if await source.sha256(source.size_bytes) != push.sha256:
                     raise self._missing_snapshot_error(f"{location} is not the run's file", push.sha256)
@@ -157,9 +161,9 @@ class PushSources:
                 location = LocalLocation(str(self.snapshot)) if self.snapshot else parse_location(replay.base)
                 if isinstance(location, LocalLocation) and not os.path.isfile(location.path):  # noqa: PTH113, ASYNC240
                     raise self._missing_snapshot_error("the run's base is not on this laptop", replay.base_sha256)
-                spool = self._stack.enter_context(private_spool())
-                base = await fetch_snapshot(location, spool, self.cluster.reporter, self.cluster)
-                source = FileSource(await repeat_replay(base, replay, spool, self.cluster))
+                base = await load_snapshot(SnapshotRequest(location, self.identity), self._session)
+                spool = self._session.new_spool()
+                source = FileSource(await repeat_replay(base, replay, self.identity, spool, self.cluster))
                 if await source.sha256(source.size_bytes) != push.sha256:
                     raise self._missing_snapshot_error(f"{location} is not the run's base", replay.base_sha256)
                 self._file = source

@@ -18,11 +18,13 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.runs.history import RunState, newest_run, require_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory
+from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.pages import HTML_TEMPLATE, MARKDOWN_TEMPLATE, render_rehearsal, render_report
 from orchestrator.core.report.rehearsal import rehearsal_json
-from orchestrator.core.report.run_report import AttemptResult, RunReport, make_report, read_report
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_report import RunReport, WrittenReport, make_report, read_report
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import merge_events
@@ -34,7 +36,7 @@ REPORT_TEMPLATES = {"report.html": HTML_TEMPLATE, "report.md": MARKDOWN_TEMPLATE
 JSON_REPORT_FILE = "report.json"
 
 
-def write_attempt_report(plan: Plan, clock: SystemClock, end: AttemptResult | None = None) -> Path | None:
+def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | None = None) -> Path | None:
     """Write the report at the end of an attempt, and return the path of its HTML page.
 
     This never raises, because a failure to write the report must not affect the outcome of the run. It logs the
@@ -47,6 +49,11 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: AttemptResult | No
     except Exception:
         logging.getLogger(__name__).exception("cannot write the report of run %s", plan.run)
         return None
+
+
+async def report_run(run: str | None, session: Session) -> WrittenReport:
+    report, page = await regenerate_report(await session.cluster(), run)
+    return WrittenReport(report, tuple(map(str, sorted(page.parent.glob("report.*")))))
 
 
 async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunReport, Path]:

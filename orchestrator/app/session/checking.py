@@ -10,28 +10,27 @@ import asyncio
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import examine_health
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
-from orchestrator.core.checks import RestoreMethod, blockers, check_all
+from orchestrator.core.checks import blockers, check_all
+from orchestrator.core.checks.backup_metadata import check_metadata, check_wal_archives
 from orchestrator.core.checks.cluster import missing_hook_finding
 from orchestrator.core.checks.diagnosis import Diagnosis, diagnose
 from orchestrator.core.checks.hosts import unreachable_host_findings
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
+from orchestrator.core.model.plan import StrategyName, ToolFile
 from orchestrator.core.text import pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import NextStep, RefusedError, UsageError, suggest_command
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
-    from orchestrator.core.inventory.inventory import Inventory
-    from orchestrator.core.model.plan import StrategyName, ToolFile
-    from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,8 +81,6 @@ async def run_preflight(
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method)
     if snapshot and backup_metadata.strip():
-        from orchestrator.core.checks.backup_metadata import check_metadata  # `check` must start fast
-
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))
     findings = sort_findings(
@@ -103,8 +100,6 @@ async def examine_and_diagnose(
     """
     health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
     if any(facts.wal_archivers.strip() for facts in preflight.observation.facts_by_host.values()):
-        from orchestrator.core.checks.backup_metadata import check_wal_archives  # `check` must start fast
-
         health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
     preflight = replace(preflight, findings=sort_findings((*preflight.findings, *health_findings)))
     if options and any(finding.name == "quorum-healthy" for finding in blockers(preflight.findings)):

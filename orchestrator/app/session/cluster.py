@@ -7,11 +7,8 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.ssh.connection import Timeouts
-from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import stop_on_signals
@@ -23,14 +20,12 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
+from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
-from orchestrator.engine.observe import Observation, observe, raise_if_unreachable
+from orchestrator.engine.observe import KnownFacts, Observation, observe, raise_if_unreachable
 from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.core.transfer.relay import Relay
 
 _LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
 
@@ -71,6 +66,8 @@ class Cluster:
     log_in: Callable[[Sequence[str]], Awaitable[Connections]] | None = None
     started_s: float = 0.0
     was_unclaimed: bool = False
+    inventory_path: str = ""
+    _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
     def remotes(self) -> dict[str, Remote]:
@@ -100,12 +97,31 @@ class Cluster:
         """
         return await self.connections.query(host, replace(self.command(script), file_bytes=file_bytes))
 
-    async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Observation:
+    async def observe(
+        self,
+        hosts: Collection[str] | None = None,
+        *,
+        all_must_answer: bool = True,
+        with_members: bool = True,
+        afresh: bool = False,
+    ) -> Observation:
         """Gather facts from the given hosts, or from all hosts, and fill the inventory's gaps from those facts.
+
+        A command asks each host once, unless it needs the facts ``afresh`` because a run may have changed them. Without
+        ``with_members``, the facts may lack etcd's status and its data, which take most of the time.
 
         Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
-        observation = await observe(self.inventory, self.connections, self.distro, self.scripts, self.clock, only=hosts)
+        observation = await observe(
+            self.inventory,
+            self.connections,
+            self.distro,
+            self.scripts,
+            self.clock,
+            only=hosts,
+            known=None if afresh else self._known,
+            with_members=with_members,
+        )
         if all_must_answer:
             observation.require_reachable(self.inventory)
         self.inventory = complete_inventory(self.inventory, observation.facts_by_host, {})
@@ -137,7 +153,13 @@ class Cluster:
 
 @asynccontextmanager
 async def open_cluster(
-    inventory: Inventory, reporter: Reporter, *, workers_later: bool = False, late: Collection[str] = ()
+    inventory: Inventory,
+    reporter: Reporter,
+    *,
+    host_timeout: str = "",
+    workers_later: bool = False,
+    late: Collection[str] = (),
+    inventory_path: str = "",
 ) -> AsyncIterator[Cluster]:
     """Connect to all masters and workers concurrently, and yield the cluster.
 
@@ -146,6 +168,11 @@ async def open_cluster(
 
     Raises RefusedError for an unknown distribution, and UsageError if a host in ``late`` is not a master.
     """
+    # Loading the SSH library would double the startup time of the commands that only read a local file.
+    from orchestrator.adapters.ssh.connection import Timeouts
+    from orchestrator.adapters.ssh.pool import ConnectionPool
+
+    timeouts = Timeouts.scaled_by(parse_host_timeout(host_timeout or os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)
     # The process has not waited for anything yet, so its CPU time approximates its age.
     started_s = time.monotonic() - time.process_time()
     late_outputs = {inventory.master(name).name: _LATE_HOST_OUTPUT for name in late}
@@ -158,7 +185,7 @@ async def open_cluster(
     stop = StopState()
     with stop_on_signals(stop):
         async with ConnectionPool(
-            inventory, templates, SudoPasswords(inventory).password_for, timeouts=_host_timeouts()
+            inventory, templates, SudoPasswords(inventory).password_for, timeouts=timeouts
         ) as pool:
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
             connections = await pool.open(names)
@@ -178,9 +205,5 @@ async def open_cluster(
                 late=frozenset(late_outputs),
                 log_in=pool.open,
                 started_s=started_s,
+                inventory_path=inventory_path,
             )
-
-
-def _host_timeouts() -> Timeouts:
-    """Return the timeouts for hosts. Raises UsageError if the timeout in the environment is not a number of seconds."""
-    return Timeouts.scaled_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)

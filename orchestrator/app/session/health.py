@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.core.checks.health import (
     common_revision,
     compare_hashes,
@@ -21,9 +22,6 @@ from orchestrator.core.text import printable
 from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.kubernetes.registry import parse_key
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
 
 
 async def examine_health(
@@ -64,8 +62,6 @@ async def query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> Ha
 
 
 async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Finding:
-    from orchestrator.app.session.live_keys import read_live_keys  # rarely needed, and `check` must start fast
-
     counts, names = Counter[str](), NameBudget()
 
     def add(key: bytes, _revision: int) -> None:

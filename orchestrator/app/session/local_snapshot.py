@@ -1,24 +1,17 @@
-"""A snapshot that is readable on the laptop.
-
-This module imports none of the libraries for remote snapshots, so that commands on a local file start fast.
-"""
+"""A snapshot that is readable on the laptop."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from orchestrator.adapters.stores.file_type import is_readable_in_place
-from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location
+from orchestrator.adapters.stores.spool import Spool
+from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.core.model.replay import ReplayFacts
 
 LAPTOP = "laptop"
 """The name under which progress on this machine is shown, in place of a host's name."""
@@ -29,12 +22,12 @@ class ReadableSnapshot:
     """A snapshot that is readable on the laptop, possibly as a temporary copy.
 
     Attributes:
-        path: The file to read.
         address: The snapshot's original location, in a form that also identifies it on another laptop.
         origin: The snapshot's location on a master, if it came from one.
         metadata: The content of the backup's `.json` file, or empty if there is none.
         replay: How the file was made from the snapshot at ``address`` and the WAL, if it was.
         point_options: The command-line options that select the same moment again, if the file is of a chosen moment.
+        spool: The spool that has the file, if it is a copy.
     """
 
     path: Path
@@ -43,12 +36,7 @@ class ReadableSnapshot:
     metadata: bytes = b""
     replay: ReplayFacts | None = None
     point_options: tuple[str, ...] = ()
-
-
-def resolve_database_file(location: LocalLocation) -> LocalLocation:
-    """Return the database file if the location is an etcd data directory, or else the location itself."""
-    databases = (Path(location.path, relative_path) for relative_path in ("member/snap/db", "snap/db"))
-    return next((LocalLocation(str(path)) for path in databases if os.path.isfile(path)), location)  # noqa: PTH113 - never raises
+    spool: Spool | None = None
 
 
 @contextmanager
@@ -65,17 +53,6 @@ def errors_with_original_name(snapshot: ReadableSnapshot) -> Iterator[None]:
                     step, words=tuple(word.replace(copy, snapshot.address) for word in step.words)
                 )
         raise
-
-
-def readable_in_place(location: Location) -> ReadableSnapshot | None:
-    """Return the snapshot, without its metadata, if it is a plain local file. Return None if it must be copied first.
-
-    Raises UsageError if the file is not a snapshot.
-    """
-    if not isinstance(location, LocalLocation) or not is_readable_in_place(location.path):
-        return None
-    path = Path(location.path)
-    return ReadableSnapshot(path, str(path.absolute()))
 
 
 @contextmanager

@@ -7,10 +7,14 @@ import signal
 import sys
 import termios
 import tty
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from types import FrameType
 
 from orchestrator.engine.stop import StopState, record_signal
+
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -28,12 +32,12 @@ class stop_on_signals:  # noqa: N801 - used as a statement
 
     def __enter__(self) -> None:
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for number in _SIGNALS:
             loop.add_signal_handler(number, self._handle, number)
 
     def __exit__(self, *_: object) -> None:
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for number in _SIGNALS:
             loop.remove_signal_handler(number)
         for number, handler in self._previous_handlers.items():  # the command may continue after disconnecting
             signal.signal(number, handler)
@@ -50,6 +54,24 @@ class stop_on_signals:  # noqa: N801 - used as a statement
             "\ninterrupted: waiting for running steps to finish; press Ctrl-C again to leave now",
             file=sys.stderr,
         )
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """Let a signal interrupt long work that never awaits. The event loop's handlers would run only after it."""
+
+    def interrupt(number: int, _: FrameType | None) -> None:
+        record_signal(number)
+        raise KeyboardInterrupt
+
+    # A signal that is ignored, as under nohup, stays ignored.
+    numbers = [number for number in _SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
+    previous = {number: signal.signal(number, interrupt) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in previous.items():
+            signal.signal(number, handler)
 
 
 async def ask(question: str) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +13,7 @@ from orchestrator.adapters.stores.archive import read_archive, write_host_archiv
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.locations import open_location
 from orchestrator.core.backups.host_files import MAX_HOST_FILES_BYTES, ArchiveMetadata, HostFile
-from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, LocalLocation, Location, parse_location
+from orchestrator.core.backups.locations import LocalLocation, Location, parse_location
 from orchestrator.errors import UsageError
 from orchestrator.formats import NewerFormatError
 
@@ -34,7 +33,7 @@ class Archive:
     files: Mapping[str, tuple[HostFile, ...]]
 
 
-async def open_archive(address: str, cluster: Cluster) -> Archive:
+async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
     """Read and decrypt a local or remote archive. Raises OrchestratorError."""
     location = parse_location(address)
     cluster.reporter.note(f"reading {location}")
@@ -45,7 +44,7 @@ async def open_archive(address: str, cluster: Cluster) -> Archive:
             if len(content) > max_bytes:
                 raise UsageError(f"{location} is too large for an archive of `backup --with-secrets`")
     try:
-        about, files = read_archive(_decrypt_if_needed(bytes(content), str(location)))
+        about, files = read_archive(_decrypt_if_needed(bytes(content), str(location), identity))
     except NewerFormatError as error:
         raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
@@ -53,21 +52,18 @@ async def open_archive(address: str, cluster: Cluster) -> Archive:
     return Archive(_absolute_address(location), about, files)
 
 
-def _decrypt_if_needed(content: bytes, name: str) -> bytes:
+def _decrypt_if_needed(content: bytes, name: str, identity: Path | None) -> bytes:
     if not content.startswith(age.MAGIC_PREFIXES):
         return content
-    identity = os.environ.get(IDENTITY_FILE_VARIABLE)
-    if not identity:
-        raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
-    return age.decrypt_bytes(content, Path(identity), name)
+    return age.decrypt_bytes(content, age.require_identity(identity, name), name)
 
 
 def _absolute_address(location: Location) -> str:
     return str(Path(location.path).absolute()) if isinstance(location, LocalLocation) else str(location)
 
 
-async def archive_push_sources(address: str, cluster: Cluster) -> dict[str, BytesSource]:
+async def archive_push_sources(address: str, identity: Path | None, cluster: Cluster) -> dict[str, BytesSource]:
     """Return the bundle of files to upload to each master, keyed by the bundle's sha256. Raises OrchestratorError."""
-    archive = await open_archive(address, cluster)
+    archive = await open_archive(address, identity, cluster)
     contents = [write_host_archive(files) for files in archive.files.values()]
     return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import math
+import os
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.directory import list_local_backups
+from orchestrator.adapters.stores.file_type import require_snapshot_file
 from orchestrator.adapters.stores.master import list_master_backups
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.app.sources.locations import master_connection, open_external_storage
 from orchestrator.core.backups.catalog import (
     StoredBackup,
@@ -23,18 +27,24 @@ from orchestrator.core.backups.catalog import (
     wal_coverages,
 )
 from orchestrator.core.backups.locations import (
+    LATEST,
     HostLocation,
     LatestScheduled,
     LocalLocation,
     Location,
     NewestInDirectory,
+    parse_location,
 )
+from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
+from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalCoverage
-from orchestrator.core.text import format_utc, printable
-from orchestrator.errors import NextStep, UsageError, suggest_command
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.plans.steps import query_script
+from orchestrator.core.report.backups import BackupList
+from orchestrator.core.text import format_utc, join_names, printable
+from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
+from orchestrator.etcd.snapshot import SnapshotError, SnapshotFault
+from orchestrator.formats import FormatError
+from orchestrator.ports import Reporter
 
 BackupPicker = Callable[[Iterable[StoredBackup], str, str, NextStep, float], StoredBackup]
 """A function that chooses the newest usable backup from a list.
@@ -43,6 +53,13 @@ Its arguments are the backups, the cluster's name, the location's name, the comm
 current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
 ``require_newest_good`` raises an error.
 """
+
+
+async def list_backups(place: str, session: Session) -> BackupList:
+    location = parse_location(place)
+    cluster = await session.cluster() if isinstance(location, HostLocation) else None
+    backups = await list_backups_at(location, cluster)
+    return BackupList(place, backups, await wal_coverages_at(location, cluster, backups))
 
 
 async def list_backups_at(
@@ -80,7 +97,11 @@ async def wal_coverages_at(
 
 
 async def newest_backup_at(
-    location: Location, name: str, cluster: Cluster | None = None, pick: BackupPicker = newest_good_backup
+    location: Location,
+    name: str,
+    cluster: Cluster | None = None,
+    pick: BackupPicker = newest_good_backup,
+    reporter: Reporter | None = None,
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup of the named cluster in a local or remote directory. Raises OrchestratorError."""
     next_step = suggest_command("backup list", str(location))
@@ -88,18 +109,17 @@ async def newest_backup_at(
     backups = await list_backups_at(location, cluster, name)
     chosen = pick(backups, name, str(location), next_step, clock.time())
     _warn_skipped(
-        cluster, (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, chosen))
+        reporter, (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, chosen))
     )
     return location.child(chosen.file), chosen
 
 
-async def resolve_snapshot_location(
-    requested: Location | NewestInDirectory | LatestScheduled, cluster: Cluster, before_s: float = math.inf
+async def locate_snapshot(
+    requested: Location | NewestInDirectory | LatestScheduled, session: Session, before_s: float = math.inf
 ) -> Location:
-    """Resolve the operator's `--snapshot` argument to the location of one file.
+    """Return the one file that the operator means. A missing local file is refused before any login.
 
-    For a directory or `latest`, this is the cluster's newest good backup from before the time ``before_s``, if there is
-    one. Raises OrchestratorError.
+    Among several backups, this is the cluster's newest good one from before the time ``before_s``, if there is one.
     """
 
     def pick(backups: Iterable[StoredBackup], name: str, where: str, step: NextStep, now_s: float) -> StoredBackup:
@@ -107,37 +127,75 @@ async def resolve_snapshot_location(
         earlier = [backup for backup in backups if backup.good and backup.taken_at_s <= before_s]
         return newest_good_backup(earlier if earlier and before_s < now_s else backups, name, where, step, now_s)
 
+    requested = _resolve_local(requested, session)
+    if session.needs_hosts:
+        _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download
+    if isinstance(requested, NewestInDirectory):
+        return await _newest_in_directory(requested.location, session, pick)
     if isinstance(requested, LatestScheduled):
-        return _announce_choice(cluster, *await newest_scheduled_backup(cluster, pick))
-    if isinstance(requested, LocalLocation) and _is_directory(requested):
-        requested = NewestInDirectory(requested)
-    if not isinstance(requested, NewestInDirectory):
+        return _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
+    return requested
+
+
+def _resolve_local(
+    requested: Location | NewestInDirectory | LatestScheduled, session: Session
+) -> Location | NewestInDirectory | LatestScheduled:
+    """Decide what a path on the laptop is: a file, etcd's data directory or a directory of backups."""
+    if isinstance(requested, LatestScheduled) and not session.has_inventory and Path(LATEST).is_file():
+        return LocalLocation(LATEST)
+    location = requested.location if isinstance(requested, NewestInDirectory) else requested
+    if not isinstance(location, LocalLocation):
         return requested
+    for name in ("member/snap/db", "snap/db"):
+        if os.path.isfile(database := Path(location.path, name)):  # noqa: PTH113 - never raises
+            # kubespray's backup also runs `etcdctl backup` of API version 2, which leaves an empty database.
+            is_leftover = list_local_backups(Path(location.path)) and _has_no_keys(database)
+            return NewestInDirectory(location) if is_leftover else LocalLocation(str(database))
+    if requested is location:
+        require_snapshot_file(Path(location.path))
+    return requested
+
+
+def _has_no_keys(database: Path) -> bool:
     try:
-        return _announce_choice(
-            cluster, *await newest_backup_at(requested.location, cluster.inventory.cluster, cluster, pick)
-        )
+        return not open_snapshot(database, allow_unhashed=True).facts.live_keys
+    except SnapshotError as error:
+        return error.fault is SnapshotFault.FOREIGN
+
+
+async def _newest_in_directory(directory: Location, session: Session, pick: BackupPicker) -> Location:
+    cluster = await session.cluster() if isinstance(directory, HostLocation) else None
+    try:
+        name = session.inventory.cluster if session.has_inventory or cluster else await _only_cluster_in(directory)
+        return _announce_choice(session, *await newest_backup_at(directory, name, cluster, pick, session.reporter))
     except UsageError:
-        if not (only_snapshot := lone_snapshot(await list_backups_at(requested.location, cluster))):
+        if not (only_snapshot := lone_snapshot(await list_backups_at(directory, cluster))):
             raise
-    cluster.reporter.note(f"snapshot: {only_snapshot.file}, the only one in {requested.location}")
-    return requested.location.child(only_snapshot.file)
+    session.reporter.note(f"snapshot: {only_snapshot.file}, the only one in {directory}")
+    return directory.child(only_snapshot.file)
 
 
-def _is_directory(location: LocalLocation) -> bool:
-    return Path(location.path).is_dir()
+async def _only_cluster_in(directory: Location) -> str:
+    names = sorted({backup.metadata.cluster for backup in await list_backups_at(directory, None) if backup.metadata})
+    if len(names) != 1:
+        found = f"backups of {join_names(names)}: name the inventory with -i, or" if names else "no complete backup:"
+        next_step = suggest_external("orchestrator", "backup", "list", str(directory))
+        raise UsageError(f"{directory} has {found} name a file in it", next_step)
+    return names[0]
+
+
+def _announce_choice(session: Session, location: Location, backup: StoredBackup) -> Location:
+    session.reporter.note(f"snapshot: {location}, taken at {format_utc(int(backup.taken_at_s))}")
+    return location
 
 
 async def newest_scheduled_backup(
     cluster: Cluster, pick: BackupPicker = newest_good_backup
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup among the scheduled backups on the masters. Raises OrchestratorError."""
-    from orchestrator.app.sources.schedules import query_schedules
-    from orchestrator.core.backups.schedules import backup_directory
-
     name = cluster.inventory.cluster
     schedules, unreachable = await query_schedules(cluster)
-    _warn_skipped(cluster, (f"the backups on {host}: {reason}" for host, reason in unreachable.items()))
+    _warn_skipped(cluster.reporter, (f"the backups on {host}: {reason}" for host, reason in unreachable.items()))
     locations = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
     listings = await asyncio.gather(
         *(
@@ -155,7 +213,7 @@ async def newest_scheduled_backup(
     )
     for location, backups in zip(locations, listings, strict=True):
         _warn_skipped(
-            cluster,
+            cluster.reporter,
             (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, best)),
         )
     location = next(location for location, listing in zip(locations, listings, strict=True) if best in listing)
@@ -174,20 +232,36 @@ async def _list_scheduled_backups(
         return await list_backups_at(location, cluster, cluster.inventory.cluster)
     except UsageError as error:
         # The error's message starts with the host's name, which completes the phrase.
-        _warn_skipped(cluster, [f"the backups on {error.message}"] if is_expected else [])
+        _warn_skipped(cluster.reporter, [f"the backups on {error.message}"] if is_expected else [])
         return ()
 
 
-def _warn_skipped(cluster: Cluster | None, skipped: Iterable[str]) -> None:
+def _warn_skipped(reporter: Reporter | None, skipped: Iterable[str]) -> None:
     """Warn about skipped backups that may be newer than the chosen one.
 
     `--quiet` does not hide these warnings, because the restored data may be older than the operator expects.
     """
     for text in skipped:
-        with cluster.reporter.suspended() if cluster else nullcontext():
+        with reporter.suspended() if reporter else nullcontext():
             print(f"warning: passed over {printable(text)}", file=sys.stderr)
 
 
-def _announce_choice(cluster: Cluster, location: Location, backup: StoredBackup) -> Location:
-    cluster.reporter.note(f"snapshot: {location}, taken at {format_utc(int(backup.taken_at_s))}")
-    return location
+async def query_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
+    """Query every master for its schedule and backups.
+
+    Return two mappings by master: the schedules that were read, and the reasons why the others could not be read.
+    """
+    masters = [host for host in cluster.inventory.masters if host.name in cluster.connections.hosts]
+    files = {host.name: tuple(schedule_file_paths(host, cluster.inventory.cluster).values()) for host in masters}
+    scripts = {name: query_script("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
+    outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
+    schedules, failures = dict[str, MasterSchedule](), dict[str, str]()
+    for host, output in zip(masters, outputs, strict=True):
+        if output.failure or output.exit_code != 0:
+            failures[host.name] = output.detail or str(output.failure or f"exit {output.exit_code}")
+            continue
+        try:
+            schedules[host.name] = read_schedule(host.name, output.text)
+        except FormatError as error:
+            failures[host.name] = f"its schedule is {error}"
+    return schedules, failures

@@ -16,7 +16,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.model.call import Script
-from orchestrator.core.text import format_size, format_utc, pluralize
+from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end
@@ -119,30 +119,3 @@ def describe_missing_writes(metadata: BackupMetadata) -> str:
         f"this is the database of {metadata.host} at index {index}, without its WAL: it lacks "
         "the writes that this member had not applied and saved, at least those of its last 100 ms"
     )
-
-
-def salvage_lines(
-    path: str,
-    metadata: BackupMetadata,
-    candidates: Sequence[SalvageCandidate],
-    failed: Mapping[str, str],
-    unreachable: Mapping[str, str],
-    *,
-    is_replayed: bool = False,
-) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was saved, and how far each master's WAL reached."""
-    saved = metadata.snapshot
-    lines = [
-        ("saved", f"{path} ({format_size(saved.size_bytes)}), every page and its sha256 checked"),
-        ("content", f"revision {saved.revision}, {pluralize(saved.live_keys, 'key')}, HashKV {saved.hash_kv}"),
-    ]
-    for candidate in candidates:
-        taken = "taken: " if candidate.host == metadata.host and not is_replayed else ""
-        failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
-        lines.append((candidate.host, f"{taken}{candidate.description}{failure}"))
-    candidate_hosts = {candidate.host for candidate in candidates}
-    if metadata.host in failed and not is_replayed:
-        lines.append(("may be missing", describe_missing_writes(metadata)))
-    lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
-    lines += [(host, f"not read, and it may have newer writes: {reason}") for host, reason in unreachable.items()]
-    return tuple(lines)

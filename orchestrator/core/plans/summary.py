@@ -10,8 +10,8 @@ import math
 from collections.abc import Mapping, Sequence, Sized
 
 from orchestrator.core.backups.locations import HostLocation
-from orchestrator.core.checks import WAL_BYTES
 from orchestrator.core.checks.bump import AUTO_REVISIONS
+from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.report.output import Lines
 from orchestrator.core.text import join_names, pluralize, truncate_list
-
-Lines = tuple[tuple[str, str], ...]
-"""Labelled lines: (label, value) pairs in display order."""
 
 
 def api_check_lines(check: ApiCheckResult) -> Lines:

@@ -1,46 +1,236 @@
-"""Text output about backups: the summary of a new backup, and the table of stored backups."""
+"""The results of `backup` and its subcommands, of `salvage` and of `put-back`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
+from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.salvage import SalvageCandidate, describe_missing_writes
+from orchestrator.core.backups.schedule_status import BackupStatus, status_lines
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.report.backup_documents import (
+    BackupDocument,
+    BackupListDocument,
+    BackupStatusDocument,
+    ListedBackup,
+    PutBackDocument,
+    SalvageDocument,
+    ScheduleDocument,
+    SnapshotComparison,
+    WalPosition,
+)
+from orchestrator.core.report.output import Lines, Result, Summary
+from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.text import format_size, format_utc, pluralize, printable
+from orchestrator.errors import OrchestratorError, UnprovenError, suggest_command
 
 
-def backup_lines(
-    path: str,
-    metadata: BackupMetadata,
-    removed: Sequence[str],
-    failed: Mapping[str, str],
-    compared: ConsistencyResult | None = None,
-) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was saved, from which master, and which old backups were removed.
+@dataclass(frozen=True)
+class BackupResult(Summary):
+    """A new backup.
 
-    ``failed`` maps each master that could not provide a snapshot to the reason. ``compared`` is the result of comparing
-    the snapshots of all masters, if that was requested.
+    Attributes:
+        removed: The names of the old backups that were deleted.
+        failed: For each master that provided no snapshot, the reason.
+        comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
+        secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
     """
-    snapshot = metadata.snapshot
-    destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
-    size = format_size(snapshot.size_bytes)
-    if metadata.packed:
-        size += f", stored as {format_size(metadata.packed.size_bytes)}"
-    lines = [
-        ("saved", f"{path} ({size}), every page and its sha256 checked{destination_check}"),
-        ("content", f"revision {snapshot.revision}, {pluralize(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}"),
-        ("from", f"{metadata.host} ({metadata.member}), etcd {metadata.etcd_version}"),
-    ]
-    if not snapshot.kube_system_uid:
-        lines.append(("warning", "the snapshot has no namespace kube-system: this may not be Kubernetes' main etcd"))
-    if not metadata.has_quorum:
-        lines.append(("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes"))
-    lines += [("not from", f"{host}: {reason}") for host, reason in failed.items()]
-    lines += [("compared", compared.description)] if compared else []
-    lines += [("removed", name) for name in removed]
-    return tuple(lines)
+
+    path: str
+    metadata: BackupMetadata
+    removed: Sequence[str]
+    failed: Mapping[str, str]
+    comparison: ConsistencyResult | None = None
+    secrets: StoredArchive | None = None
+
+    @property
+    def error(self) -> OrchestratorError | None:
+        if self.comparison and not self.comparison.is_proven:
+            text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
+            return UnprovenError(text, suggest_command("check"))
+        if self.secrets and self.secrets.failed:
+            text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
+            return UnprovenError(text, suggest_command("check"))
+        return None
+
+    def lines(self) -> Lines:
+        path, metadata = self.path, self.metadata
+        snapshot = metadata.snapshot
+        destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
+        size = format_size(snapshot.size_bytes)
+        if metadata.packed:
+            size += f", stored as {format_size(metadata.packed.size_bytes)}"
+        lines = [
+            ("saved", f"{path} ({size}), every page and its sha256 checked{destination_check}"),
+            (
+                "content",
+                f"revision {snapshot.revision}, {pluralize(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}",
+            ),
+            ("from", f"{metadata.host} ({metadata.member}), etcd {metadata.etcd_version}"),
+        ]
+        if not snapshot.kube_system_uid:
+            lines.append(
+                ("warning", "the snapshot has no namespace kube-system: this may not be Kubernetes' main etcd")
+            )
+        if not metadata.has_quorum:
+            lines.append(
+                ("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes")
+            )
+        lines += [("not from", f"{host}: {reason}") for host, reason in self.failed.items()]
+        lines += [("compared", self.comparison.description)] if self.comparison else []
+        lines += [("removed", name) for name in self.removed]
+        return (*lines, *(archive_lines(self.secrets) if self.secrets else ()))
+
+    def document(self) -> BackupDocument:
+        compared = self.comparison
+        comparison = compared and SnapshotComparison(
+            revision=compared.revision,
+            equal=compared.equal,
+            differing=dict(compared.differing),
+            missing=compared.missing,
+        )
+        return BackupDocument(
+            path=self.path,
+            facts=self.metadata,
+            removed=tuple(self.removed),
+            failed=dict(self.failed),
+            compared=comparison,
+            secrets=self.secrets,
+        )
+
+
+@dataclass(frozen=True)
+class SalvageResult(Summary):
+    """A snapshot that was made from the masters' data.
+
+    Attributes:
+        candidates: The masters that have data, starting with the one whose WAL is the most advanced.
+        failed: For each master that provided no snapshot, the reason.
+        unreachable: For each master that could not be queried, the reason.
+        replay: How the snapshot was made from a backup and the WAL, if it was.
+    """
+
+    path: str
+    metadata: BackupMetadata
+    candidates: Sequence[SalvageCandidate]
+    failed: Mapping[str, str]
+    unreachable: Mapping[str, str]
+    replay: ReplayFacts | None = None
+    next_command: str = ""
+
+    def lines(self) -> Lines:
+        metadata, candidates, failed, is_replayed = self.metadata, self.candidates, self.failed, bool(self.replay)
+        saved = metadata.snapshot
+        lines = [
+            ("saved", f"{self.path} ({format_size(saved.size_bytes)}), every page and its sha256 checked"),
+            ("content", f"revision {saved.revision}, {pluralize(saved.live_keys, 'key')}, HashKV {saved.hash_kv}"),
+        ]
+        for candidate in candidates:
+            taken = "taken: " if candidate.host == metadata.host and not is_replayed else ""
+            failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
+            lines.append((candidate.host, f"{taken}{candidate.description}{failure}"))
+        candidate_hosts = {candidate.host for candidate in candidates}
+        if metadata.host in failed and not is_replayed:
+            lines.append(("may be missing", describe_missing_writes(metadata)))
+        lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
+        lines += [
+            (host, f"not read, and it may have newer writes: {reason}") for host, reason in self.unreachable.items()
+        ]
+        lines += replay_lines(self.replay) if self.replay else ()
+        return (*lines, ("next", self.next_command))
+
+    def document(self) -> SalvageDocument:
+        positions = tuple(
+            WalPosition(
+                host=candidate.host, term=candidate.end.term, index=candidate.end.index, written_s=candidate.written_s
+            )
+            for candidate in self.candidates
+        )
+        missing = (
+            describe_missing_writes(self.metadata) if self.metadata.host in self.failed and not self.replay else ""
+        )
+        return SalvageDocument(
+            replay=self.replay,
+            may_be_missing=missing,
+            path=self.path,
+            facts=self.metadata,
+            failed=dict(self.failed),
+            candidates=positions,
+            silent=dict(self.unreachable),
+        )
+
+
+@dataclass(frozen=True)
+class BackupList(Result):
+    """The backups in a location. ``coverages`` says by file name how far the WAL continues a backup."""
+
+    location: str
+    backups: Sequence[StoredBackup]
+    coverages: Mapping[str, WalCoverage] = field(default_factory=dict)
+
+    def document(self) -> BackupListDocument:
+        newest_first = sorted(self.backups, key=lambda backup: backup.taken_at_s, reverse=True)
+        entries = tuple(_backup_entry(backup, self.coverages.get(backup.file)) for backup in newest_first)
+        return BackupListDocument(place=self.location, backups=entries)
+
+
+@dataclass(frozen=True)
+class ScheduleStatus(Summary):
+    statuses: Sequence[BackupStatus]
+    unreachable: Mapping[str, str]
+
+    def lines(self) -> Lines:
+        return status_lines(self.statuses, self.unreachable)
+
+    def document(self) -> BackupStatusDocument:
+        return BackupStatusDocument(masters=tuple(self.statuses), silent=dict(self.unreachable))
+
+
+@dataclass(frozen=True)
+class ScheduleChange(Result):
+    """A diff between the installed and the desired schedule files. ``plan`` is None if nothing changes."""
+
+    diffs: tuple[str, ...]
+    plan: Plan | None = None
+
+    def document(self) -> ScheduleDocument:
+        return ScheduleDocument(changes=self.diffs)
+
+
+@dataclass(frozen=True)
+class PutBackPlan(Result):
+    """How each file compares with the archive, by master and path. ``plan`` is None if no file differs."""
+
+    states: Mapping[str, Mapping[str, FileState]]
+    not_in_archive: tuple[str, ...]
+    plan: Plan | None = None
+
+    def document(self) -> PutBackDocument:
+        masters = {host: dict(host_states) for host, host_states in self.states.items()}
+        return PutBackDocument(masters=masters, without=self.not_in_archive)
+
+
+def _backup_entry(backup: StoredBackup, coverage: WalCoverage | None) -> ListedBackup:
+    snapshot = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
+    return ListedBackup(
+        name=backup.name,
+        file=backup.file,
+        taken_at_utc=format_utc(int(backup.taken_at_s)) if backup.taken_at_s else None,
+        cluster=backup.metadata.cluster if backup.metadata else None,
+        revision=snapshot.revision if snapshot else None,
+        keys=snapshot.live_keys if snapshot else None,
+        hash_kv=snapshot.hash_kv if snapshot else None,
+        size_bytes=backup.size_bytes,
+        good=backup.good,
+        checked=describe_backup_checks(backup),
+        wal=coverage,
+    )
 
 
 def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:

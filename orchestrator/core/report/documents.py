@@ -6,6 +6,7 @@ run; a resumed run has several attempts.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Literal
 
 from pydantic import Field
@@ -19,6 +20,7 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import ProgressState
+from orchestrator.errors import OrchestratorError
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 StillDown = Annotated[
@@ -271,3 +273,20 @@ class ErrorDocument(Document):
     log: str = Field("", description="The path of the command's debug log.")
     exit_code: int
     down: StillDown = Field(default_factory=dict)
+
+
+def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
+    """Convert the stopped components of each host to the value of the key `down` in JSON documents."""
+    return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
+
+
+def error_json(error: OrchestratorError, next_command: str = "", log: str = "") -> ErrorDocument:
+    """Build the document for a failure. ``log`` is the path of the debug log."""
+    return ErrorDocument(
+        error=error.message,
+        details=error.details,
+        next=next_command,
+        log=log,
+        exit_code=error.exit_code,
+        down=down_json(error.down),
+    )

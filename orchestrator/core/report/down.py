@@ -23,11 +23,6 @@ def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
     return tuple(f"{join_names(hosts)}: {description}" for description, hosts in groups.items())
 
 
-def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
-    """Convert the stopped components of each host to the value of the key `down` in JSON documents."""
-    return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
-
-
 def _describe_components(components: Sequence[str]) -> str:
     if Component.UNKNOWN in components:
         return "unknown (no response); the run may have stopped etcd, the API server and the controllers"

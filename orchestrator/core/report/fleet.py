@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Literal
 from xml.etree import ElementTree as Xml
 
 from pydantic import Field
 
+from orchestrator.core.report.output import Result
 from orchestrator.core.text import format_duration, pluralize, printable
-from orchestrator.errors import HaltedError, RefusedError, UnprovenError
+from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UnprovenError
 from orchestrator.frozen import Document, Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
@@ -59,6 +61,16 @@ class FleetDocument(Document):
     kind: Literal["fleet"] = "fleet"
     action: FleetAction
     clusters: tuple[ClusterResult, ...]
+
+
+@dataclass(frozen=True)
+class FleetResult(Result):
+    action: FleetAction
+    clusters: tuple[ClusterResult, ...]
+    error: OrchestratorError | None = None
+
+    def document(self) -> FleetDocument:
+        return FleetDocument(action=self.action, clusters=self.clusters)
 
 
 def verdict_for_exit_code(exit_code: int) -> ClusterVerdict:

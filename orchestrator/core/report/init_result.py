@@ -3,47 +3,64 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.documents import InitDocument
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.text import join_names
+from orchestrator.errors import suggest_command
 
 
-def init_lines(
-    path: str, draft: Draft, unreachable: Mapping[str, str], unknown: Sequence[str]
-) -> Iterator[tuple[str, str]]:
-    """Yield labelled lines about the new inventory: its path, cluster and hosts, and what may need correcting.
+@dataclass(frozen=True)
+class InitResult(Summary):
+    """A new inventory.
 
-    ``unreachable`` maps each unreachable host to the reason. ``unknown`` describes what could not be read from etcd.
+    Attributes:
+        unreachable: For each host that cannot be reached yet, the reason.
+        unknown: What could not be determined, each in the form "WHAT: WHY".
     """
-    yield "wrote", path
-    distribution = "" if draft.guess else f" ({draft.distribution})"
-    yield "cluster", f"{draft.cluster}{distribution}; you type this name to confirm a restore"
-    if draft.guess:
-        yield "guessed", f"`distribution: {draft.distribution}` ({draft.guess}); correct it if it is wrong"
-    if draft.etcd:
-        yield "etcd", draft.etcd
-    for group, hosts in draft.groups:
-        yield group.replace("_", " "), join_names([host.name for host in hosts])
-    yield "chose", "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back"
-    for sentence in draft.left_out:
-        yield "left out", sentence
-    for sentence in unknown:
-        yield "unknown", sentence
-    for reason in unreachable.values():
-        yield "no login", reason
 
+    path: str
+    draft: Draft
+    unreachable: Mapping[str, str]
+    unknown: Sequence[str]
 
-def init_json(path: str, draft: Draft, unreachable: Mapping[str, str], unknown: Sequence[str]) -> InitDocument:
-    """Build the JSON document that lists the inventory's hosts by group, and the unreachable hosts with reasons."""
-    return InitDocument(
-        path=path,
-        cluster=draft.cluster,
-        distribution=draft.distribution,
-        etcd=draft.etcd,
-        hosts={group: {host.name: host.address for host in hosts} for group, hosts in draft.groups},
-        silent=dict(unreachable),
-        unknown=tuple(unknown),
-        left_out=draft.left_out,
-        distribution_guessed=bool(draft.guess),
-    )
+    def lines(self) -> Lines:
+        return (*self._facts(), ("next", suggest_command("check").to_shell(self.path)))
+
+    def _facts(self) -> Iterator[tuple[str, str]]:
+        draft = self.draft
+        yield "wrote", self.path
+        distribution = "" if draft.guess else f" ({draft.distribution})"
+        yield "cluster", f"{draft.cluster}{distribution}; you type this name to confirm a restore"
+        if draft.guess:
+            yield "guessed", f"`distribution: {draft.distribution}` ({draft.guess}); correct it if it is wrong"
+        if draft.etcd:
+            yield "etcd", draft.etcd
+        for group, hosts in draft.groups:
+            yield group.replace("_", " "), join_names([host.name for host in hosts])
+        yield (
+            "chose",
+            "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back",
+        )
+        for sentence in draft.left_out:
+            yield "left out", sentence
+        for sentence in self.unknown:
+            yield "unknown", sentence
+        for reason in self.unreachable.values():
+            yield "no login", reason
+
+    def document(self) -> InitDocument:
+        draft = self.draft
+        return InitDocument(
+            path=self.path,
+            cluster=draft.cluster,
+            distribution=draft.distribution,
+            etcd=draft.etcd,
+            hosts={group: {host.name: host.address for host in hosts} for group, hosts in draft.groups},
+            silent=dict(self.unreachable),
+            unknown=tuple(self.unknown),
+            left_out=draft.left_out,
+            distribution_guessed=bool(draft.guess),
+        )

@@ -6,13 +6,10 @@ The input is the restore's cost, which lists the Kubernetes objects that have ch
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize, printable
-
-if TYPE_CHECKING:
-    from orchestrator.core.model.plan import Plan
 
 MAX_WORST_LOSSES = 5
 """The most losses that the summary describes."""

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from difflib import unified_diff
 from typing import Literal
 
+from orchestrator.core.backups.inspection import verification_json
 from orchestrator.core.model.cost import ChangeKind, ResourceCost
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import CHANGE_MARKS
+from orchestrator.core.report.output import Result
 from orchestrator.core.text import printable, strip_controls
+from orchestrator.errors import OrchestratorError, RefusedError
+from orchestrator.etcd.verify import Verification
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
@@ -152,3 +157,49 @@ def _field_lines(changed: ChangedObject) -> Iterator[str]:
 def changes_json(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] = ()) -> DiffDocument:
     """Build the document for the differences between two snapshots."""
     return DiffDocument(resources=tuple(rows), changed=tuple(changed))
+
+
+@dataclass(frozen=True)
+class ObjectCounts(Result):
+    counts: Mapping[tuple[str, str], int]
+    namespace: str = ""
+
+    def rows(self) -> Iterator[tuple[str, ...]]:
+        return count_rows(self.counts, self.namespace)
+
+    def document(self) -> ResourcesDocument:
+        return counts_json(self.counts, self.namespace)
+
+
+@dataclass(frozen=True)
+class ObjectList(Result):
+    objects: Sequence[StoredObject]
+
+    def rows(self) -> Iterator[tuple[str, ...]]:
+        return object_rows(self.objects)
+
+    def document(self) -> ObjectsDocument:
+        return objects_json(self.objects)
+
+
+@dataclass(frozen=True)
+class SnapshotDiff(Result):
+    rows: tuple[ResourceCost, ...]
+    changed: tuple[ChangedObject, ...]
+
+    def document(self) -> DiffDocument:
+        return changes_json(self.rows, self.changed)
+
+
+@dataclass(frozen=True)
+class VerifiedFile(Result):
+    name: str
+    verification: Verification
+
+    @property
+    def error(self) -> OrchestratorError | None:
+        advice = "take another backup, or copy this one again from where it was saved"
+        return None if self.verification.is_whole else RefusedError(f"{self.name} is damaged or incomplete: {advice}")
+
+    def document(self) -> Document:
+        return verification_json(self.verification)

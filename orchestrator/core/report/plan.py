@@ -7,15 +7,29 @@ the plan. The old data is the etcd data from before the run, which each master r
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.report.documents import (
+    ExpectedState,
+    PlanDocument,
+)
 from orchestrator.core.report.losses import describe_losses
+from orchestrator.core.report.output import Lines, Result
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable, shell_line
+from orchestrator.core.text import (
+    format_duration,
+    format_size,
+    join_names,
+    pluralize,
+    printable,
+    shell_line,
+)
 
 BACKUP_SCOPE_NOTE = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
@@ -29,10 +43,6 @@ NO_RETURN_NOTE = (
     "Until here the run can be aborted. From here on the cluster runs on the snapshot; `rollback` puts back the "
     "old data that each master keeps."
 )
-
-
-Lines = tuple[tuple[str, str], ...]
-"""Labelled lines: (label, value) pairs in display order."""
 
 
 # --- The plan -------------------------------------------------------------------------------------------
@@ -303,3 +313,52 @@ def plan_footer(plan: Plan) -> str:
         parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {verb}")
     parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
     return f"Plan: {', '.join(parts)}."
+
+
+@dataclass(frozen=True)
+class PlanPreview(Result):
+    """A plan that is shown but not executed.
+
+    Attributes:
+        rows: The changes since the snapshot, by resource and namespace. They are not saved with the plan.
+        next_command: The command that executes the plan.
+        verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
+        brief: Whether the text has one line for each phase instead of its steps.
+        lists_objects: Whether the text names every object of ``rows`` instead of a summary.
+    """
+
+    plan: Plan
+    rows: Sequence[ResourceCost] = ()
+    next_command: str = ""
+    verbose: int = 0
+    brief: bool = False
+    lists_objects: bool = False
+
+    def document(self) -> PlanDocument:
+        plan = self.plan
+        no_return = point_of_no_return(plan)
+        return PlanDocument(
+            sha256=plan.sha256,
+            cluster=plan.inventory.cluster,
+            run=plan.run,
+            members=len(plan.masters) if plan.snapshot else 0,
+            workers_to_restart=len(restarted_workers(plan)),
+            point_of_no_return=no_return and no_return.name,
+            old_data=old_data_paths(plan),
+            lost=plan.lost,
+            cost=plan.cost and plan.cost.model_copy(update={"resources": tuple(self.rows)}),
+            expected=expected_state(plan),
+            plan=plan,
+        )
+
+
+def expected_state(plan: Plan) -> ExpectedState | None:
+    if plan.restored is None:
+        return None
+    ids = plan.predicted_ids
+    return ExpectedState(
+        revision=plan.restored.revision,
+        hash_kv=plan.restored.hash_kv,
+        cluster_id=ids.cluster,
+        member_ids=dict(ids.members),
+    )

@@ -6,13 +6,16 @@ The output, text or JSON, names objects and fields, but never contains their val
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.text import pluralize, truncate_list
+from orchestrator.errors import NextStep, OrchestratorError, suggest_external
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -192,3 +195,42 @@ def recovery_json(
             for key, dependent in recovery.missing_dependencies.items()
         ),
     )
+
+
+@dataclass(frozen=True)
+class RecoveryResult(Summary):
+    """A recovery. ``outcome`` is None for a plan, and if there was nothing to write.
+
+    Attributes:
+        options: The options with which a follow-up `recover` finds the same cluster, snapshot and moment.
+    """
+
+    snapshot: str
+    cluster: str
+    plan: RecoveryPlan
+    outcome: RecoveryOutcome | None = None
+    replay: ReplayFacts | None = None
+    options: tuple[str, ...] = ()
+    error: OrchestratorError | None = None
+
+    def follow_ups(self) -> dict[str, NextStep]:
+        """Return the commands that recover related objects, by a description of those objects."""
+        return {
+            subject: suggest_external("orchestrator", "recover", *what, *self.options)
+            for subject, what in further_recoveries(self.plan)
+        }
+
+    def lines(self) -> Lines:
+        hints = [
+            row
+            for subject, step in self.follow_ups().items()
+            for row in (("then", f"recover {subject}:"), ("", step.to_shell("")))
+        ]
+        if self.outcome is None:
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *hints)
+        # If a dependency is missing, the error suggests the command.
+        return (*recovery_result_lines(self.plan, self.outcome), *(() if self.plan.missing_dependencies else hints))
+
+    def document(self) -> RecoveryDocument:
+        document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
+        return document.model_copy(update={"replay": self.replay})

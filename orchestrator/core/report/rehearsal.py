@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Literal
 
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.text import format_duration, format_size, join_names, pluralize, truncate_list
+from orchestrator.errors import OrchestratorError, RefusedError
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 
@@ -103,3 +106,23 @@ def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
         aided_outage_s=round(rehearsal.aided_outage_s),
         api=rehearsal.api,
     )
+
+
+@dataclass(frozen=True)
+class RehearsalResult(Summary):
+    """A rehearsal of the snapshot at ``address``. ``report`` is the path of its HTML page, if one was written."""
+
+    address: str
+    rehearsal: Rehearsal
+    report: str = ""
+
+    @property
+    def error(self) -> OrchestratorError | None:
+        reason = "etcd does not serve the snapshot's data; take another backup"
+        return None if self.rehearsal.is_good else RefusedError(f"{self.address} failed the rehearsal: {reason}")
+
+    def lines(self) -> Lines:
+        return (*rehearsal_lines(self.rehearsal), *([("report", self.report)] if self.report else ()))
+
+    def document(self) -> RehearsalDocument:
+        return rehearsal_json(self.address, self.rehearsal)

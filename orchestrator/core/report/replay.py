@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.text import pluralize, printable
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.frozen import Document
-
-Lines = tuple[tuple[str, str], ...]
 
 
 class ReplayDocument(Document):
@@ -20,6 +20,19 @@ class ReplayDocument(Document):
     path: str
     snapshot: SnapshotFacts
     replay: ReplayFacts
+
+
+@dataclass(frozen=True)
+class SavedReplay(Summary):
+    path: str
+    snapshot: SnapshotFacts
+    replay: ReplayFacts
+
+    def lines(self) -> Lines:
+        return (("saved", self.path), *replay_lines(self.replay))
+
+    def document(self) -> ReplayDocument:
+        return ReplayDocument(path=self.path, snapshot=self.snapshot, replay=self.replay)
 
 
 def replay_lines(replay: ReplayFacts) -> Lines:

@@ -6,63 +6,120 @@ right data.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from orchestrator.core.backups.host_changes import archive_directory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
 from orchestrator.core.report.api_check import api_check_lines
+from orchestrator.core.report.documents import (
+    ResultDocument,
+    down_json,
+)
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
-from orchestrator.core.report.plan import Lines, describe_masters, describe_old_data, reboots_workers, restarted_workers
+from orchestrator.core.report.output import Lines, Summary
+from orchestrator.core.report.plan import (
+    describe_masters,
+    describe_old_data,
+    expected_state,
+    old_data_paths,
+    reboots_workers,
+    restarted_workers,
+)
 from orchestrator.core.runs.late import without_options
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import format_duration, join_names, printable, truncate_list
-from orchestrator.errors import NextStep, suggest_command, suggest_external
+from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
-def result_lines(
-    plan: Plan,
-    result: RunResult,
-    total_s: float,
-    inventory: str,
-    served: ApiCheckResult | None = None,
-    identity: str = "",
-) -> Lines:
-    """Return the labelled lines that summarize a run: at most nine, plus the lines about API servers.
+@dataclass(frozen=True)
+class CompletedRun(Summary):
+    """A run that has reached the end of its plan.
 
-    ``total_s`` is the duration of the whole command, and ``served`` is the result of checking the API servers. The
-    suggested next command may need two paths: ``inventory``, and ``identity``, the key file that decrypts backups.
+    Attributes:
+        total_s: The duration of the whole command, including the checks after the plan's last phase.
+        evidence: What the members contain after a restore.
+        served: The result of checking that the API servers serve the restored data.
+        error: Set if workers did not become Ready, if the API servers failed their check, or if pods still have
+            watches from before the restore.
+        report: The path of the HTML report.
+        inventory: The inventory's path, for the suggested next command.
+        identity: The path of the key that decrypts backups, for the same command.
     """
-    lines = [("result", _verdict(plan, result))]
-    if plan.snapshot:
-        lines.append(("outage", _describe_outage(plan, result)))
-    is_resumed = result.outage_s is not None and result.outage_s > total_s  # an earlier attempt stopped the services
-    lines.append(("this attempt" if is_resumed else "total time", format_duration(total_s)))
-    if plan.restored:
-        lines += _proof_lines(plan, plan.restored, result)
-    elif proof := result.proof:
-        lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
-        lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
-    lines += api_check_lines(served) if served else ()
-    if plan.phase(PhaseName.WORKERS):
-        lines.append(("workers", _describe_workers(plan, result)))
-    lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
-    if old_data := describe_old_data(plan):
-        rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
-        lines.append(
-            ("old data", f"kept in {old_data}; {rollback_hint}`finish` deletes it{_same_id_warning(plan, result)}")
+
+    plan: Plan
+    result: RunResult
+    total_s: float
+    evidence: Evidence | None = None
+    served: ApiCheckResult | None = None
+    error: OrchestratorError | None = None
+    report: str = ""
+    inventory: str = ""
+    identity: str = ""
+
+    def lines(self) -> Lines:
+        plan, result, total_s, served = self.plan, self.result, self.total_s, self.served
+        lines = [("result", _verdict(plan, result))]
+        if plan.snapshot:
+            lines.append(("outage", _describe_outage(plan, result)))
+        is_resumed = (
+            result.outage_s is not None and result.outage_s > total_s
+        )  # an earlier attempt stopped the services
+        lines.append(("this attempt" if is_resumed else "total time", format_duration(total_s)))
+        if plan.restored:
+            lines += _proof_lines(plan, plan.restored, result)
+        elif proof := result.proof:
+            lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
+            lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
+        lines += api_check_lines(served) if served else ()
+        if plan.phase(PhaseName.WORKERS):
+            lines.append(("workers", _describe_workers(plan, result)))
+        lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
+        if old_data := describe_old_data(plan):
+            rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
+            lines.append(
+                ("old data", f"kept in {old_data}; {rollback_hint}`finish` deletes it{_same_id_warning(plan, result)}")
+            )
+        if hosts := masters_keeping_hosts_entries(plan):
+            lines.append(
+                ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
+            )
+        if plan.inventory.left_out and plan.kind.replaces_data:
+            lines.append(("left out", _describe_left_out(plan)))
+        lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
+        lines += [("report", self.report)] if self.report else []
+        lines.append(("next", next_command(plan, result, served, self.identity).to_shell(self.inventory)))
+        return tuple((label, printable(text)) for label, text in lines)
+
+    def document(self) -> ResultDocument:
+        plan, result = self.plan, self.result
+        return ResultDocument(
+            cluster=plan.inventory.cluster,
+            run=plan.run,
+            plan_sha256=plan.sha256,
+            outage_s=result.outage_s,
+            paused_s=result.paused_s,
+            etcd_outage_s=result.etcd_outage_s,
+            dwell_s=result.dwell_s,
+            total_s=self.total_s,
+            members={master.host: master.member for master in plan.facts},
+            left_out=tuple(host.name for host in plan.inventory.left_out),
+            expected=expected_state(plan),
+            proof=result.proof.as_texts() if result.proof else {},
+            evidence=self.evidence,
+            api=self.served,
+            old_pods=dict(result.old_pods),
+            failed_workers=result.failed_workers,
+            old_data=old_data_paths(plan),
+            hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
+            report=self.report,
+            down=down_json(result.down),
         )
-    if hosts := masters_keeping_hosts_entries(plan):
-        lines.append(
-            ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
-        )
-    if plan.inventory.left_out and plan.kind.replaces_data:
-        lines.append(("left out", _describe_left_out(plan)))
-    lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
-    lines.append(("next", next_command(plan, result, served, identity).to_shell(inventory)))
-    return tuple((label, printable(text)) for label, text in lines)
 
 
 def _same_id_warning(plan: Plan, result: RunResult) -> str:

@@ -14,24 +14,18 @@ from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines
 from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.evidence import evidence_lines, member_rows
 from orchestrator.core.report.findings import group_findings
-from orchestrator.core.report.json_output import result_json
 from orchestrator.core.report.losses import describe_losses
+from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.report.plan import PLAN_TITLES, identity_lines, phase_heading, subject_lines
-from orchestrator.core.report.result import result_lines
-from orchestrator.core.runs.result import RunResult
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
 from orchestrator.frozen import Document, Frozen
-
-Lines = tuple[tuple[str, str], ...]
-"""Labelled lines: (label, value) pairs in display order."""
 
 
 class ReportTable(Frozen):
@@ -124,31 +118,13 @@ class RunReport(Document):
     result: ResultDocument | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class AttemptResult:
-    """The results of an attempt that reached the end of the plan. The report shows them in addition to the events.
-
-    Attributes:
-        total_s: The duration of the whole command.
-        evidence: What the restored cluster contains.
-        served: The result of checking the API servers.
-        error: The error with which the attempt ended despite reaching the end of the plan, if any.
-    """
-
-    result: RunResult
-    total_s: float
-    evidence: Evidence | None = None
-    served: ApiCheckResult | None = None
-    error: str = ""
-
-
 def make_report(
     plan: Plan,
     events: Sequence[Event],
     written_at_utc: str,
     now_s: float,
     *,
-    end: AttemptResult | None = None,
+    end: CompletedRun | None = None,
     is_done: bool = False,
     is_running: bool = False,
 ) -> RunReport:
@@ -158,7 +134,7 @@ def make_report(
     released its hosts. ``is_running`` means that an attempt is still working on the run.
     """
     downtime, attempts = find_outage(plan, events), _attempts(events)
-    summary = result_lines(plan, end.result, end.total_s, "", end.served)[:-1] if end else ()  # omit the next command
+    summary = end.lines()[:-1] if end else ()  # omit the next command
     outage_s = end.result.outage_s if end else None
     if outage_s is None and downtime:
         outage_s = downtime.seconds(now_s)
@@ -185,7 +161,7 @@ def make_report(
         attempts=attempts,
         steps=tuple(_step_record(span, is_done=is_done) for span in step_spans(events)),
         tables=(*_proof_tables(plan, end), *_change_tables(plan)),
-        result=result_json(plan, end.result, end.total_s, end.evidence, end.served) if end else None,
+        result=end.document() if end else None,
     )
 
 
@@ -193,14 +169,14 @@ def _summary_sentence(
     plan: Plan,
     events: Sequence[Event],
     attempts: Sequence[AttemptRecord],
-    end: AttemptResult | None,
+    end: CompletedRun | None,
     *,
     is_done: bool,
     is_running: bool,
 ) -> str:
     if end:
-        verdict = result_lines(plan, end.result, end.total_s, "")[0][1]
-        return f"{verdict}; {end.error}" if end.error else verdict
+        verdict = end.lines()[0][1]
+        return f"{verdict}; {end.error.message}" if end.error else verdict
     if is_done:
         return "complete: every master was released"
     names = [str(event.get("phase")) for event in events if event.get("kind") == "phase"]
@@ -258,7 +234,7 @@ def _step_record(span: StepSpan, *, is_done: bool) -> StepRecord:
     )
 
 
-def _proof_tables(plan: Plan, end: AttemptResult | None) -> tuple[ReportTable, ...]:
+def _proof_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:
     if end is None or end.evidence is None or plan.restored is None:
         return ()
     rows = (("", "What etcd reports"), *evidence_lines(end.evidence))
@@ -300,3 +276,15 @@ def phase_rows(report: RunReport) -> tuple[tuple[str, ...], ...]:
 def read_report(text: bytes) -> RunReport:
     """Parse a stored `report.json`. Raises FormatError."""
     return validate_stored(RunReport, load_stored(text, newest=1))
+
+
+@dataclass(frozen=True)
+class WrittenReport(Summary):
+    report: RunReport
+    paths: tuple[str, ...]
+
+    def document(self) -> RunReport:
+        return self.report
+
+    def lines(self) -> Lines:
+        return tuple((path.rpartition(".")[2], path) for path in self.paths)

@@ -13,12 +13,19 @@ from typing import Any
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
+from orchestrator.core.report.documents import (
+    PhaseStatus,
+    StatusDocument,
+    SuggestedCommand,
+    down_json,
+)
+from orchestrator.core.report.output import Result
 from orchestrator.core.report.plan import phase_heading
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.runs.status import ProgressState, is_released, phase_states
+from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.core.runs.way_out import take_over_command, way_out_command
 from orchestrator.core.text import format_duration, join_names, pluralize, printable
@@ -193,3 +200,56 @@ def event_line(event: Mapping[str, Any]) -> str:
     values = {name: value for name, value in event.items() if name not in ("at_utc", "kind") and value not in ("", {})}
     fields = " ".join(f"{name}={value}" for name, value in values.items())
     return printable(f"{event.get('at_utc', ''):20} {event['kind']} {fields}")
+
+
+@dataclass(frozen=True)
+class RunStatus(Result):
+    """The status of one run.
+
+    Attributes:
+        history: The events in this laptop's journal. The text has them only with ``shows_history``.
+        undone_by: The run that has undone this one.
+        inventory: The inventory's path, for the suggested commands.
+    """
+
+    plan: Plan
+    records: RecordsByHost
+    claims: Mapping[str, Claim]
+    summary: StatusSummary
+    history: Sequence[Mapping[str, Any]] = ()
+    undone_by: str = ""
+    unreachable: Sequence[str] = ()
+    inventory: str = ""
+    shows_history: bool = False
+
+    def document(self) -> StatusDocument:
+        plan, summary = self.plan, self.summary
+        return StatusDocument(
+            cluster=plan.inventory.cluster,
+            run=plan.run,
+            plan_sha256=plan.sha256,
+            is_open=summary.is_open,
+            sentence=summary.sentence,
+            ways=tuple(
+                SuggestedCommand(command=choice.command.words[0], meaning=choice.meaning) for choice in summary.choices
+            ),
+            undone_by=self.undone_by,
+            silent=tuple(self.unreachable),
+            holders=dict(self.claims),
+            phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, self.records)),
+            history=tuple(dict(event) for event in self.history),
+            down=down_json(summary.down),
+        )
+
+
+def _phase_status(phase_state: PhaseState) -> PhaseStatus:
+    return PhaseStatus(
+        phase=phase_state.phase.name,
+        state=phase_state.state,
+        stand=phase_state.state,
+        done=phase_state.hosts[ProgressState.DONE],
+        running=phase_state.hosts[ProgressState.RUNNING],
+        in_doubt=phase_state.hosts[ProgressState.DOUBT],
+        left=phase_state.hosts[ProgressState.LEFT],
+        reasons=dict(phase_state.reasons),
+    )

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.report.documents import RunEntry, RunsDocument
-from orchestrator.core.report.down import down_json
+from orchestrator.core.report.documents import RunEntry, RunsDocument, down_json
+from orchestrator.core.report.output import Result
 from orchestrator.core.report.plan import describe_old_data
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
@@ -57,20 +58,36 @@ def describe_outcome(run: PastRun) -> str:
     return f"complete, finished by {run.finished_by}" if run.finished_by else "complete"
 
 
-def runs_json(
-    cluster: str, history: RunHistory, silent: Sequence[str] = (), down: DownComponents | None = None
-) -> RunsDocument:
-    """Build the document that lists the runs that are recorded on the masters, newest first.
+@dataclass(frozen=True)
+class RunList(Result):
+    """The runs that the masters have recorded, newest first.
 
-    ``silent`` lists the unreachable hosts, and ``down`` lists the components that are still stopped, by host.
+    Attributes:
+        inventory: The inventory's path, for the suggested commands.
+        is_recent: Whether these are only the last runs, which `status` shows because none is open.
     """
-    return RunsDocument(
-        cluster=cluster,
-        runs=tuple(run_json(run) for run in history.runs),
-        unreadable=dict(history.unreadable),
-        silent=tuple(silent),
-        down=down_json(down),
-    )
+
+    cluster: str
+    history: RunHistory
+    unreachable: Sequence[str] = ()
+    down: DownComponents = field(default_factory=dict)
+    now_s: float = 0.0
+    inventory: str = ""
+    is_recent: bool = False
+
+    @property
+    def title(self) -> str:
+        heading = f"No run is open. Last runs on {self.cluster}" if self.is_recent else f"Runs on {self.cluster}"
+        return f"{heading}:" if self.history.runs or self.history.unreadable else f"{heading}: none"
+
+    def document(self) -> RunsDocument:
+        return RunsDocument(
+            cluster=self.cluster,
+            runs=tuple(run_json(run) for run in self.history.runs),
+            unreadable=dict(self.history.unreadable),
+            silent=tuple(self.unreachable),
+            down=down_json(self.down),
+        )
 
 
 def run_json(run: PastRun) -> RunEntry:

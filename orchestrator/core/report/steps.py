@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Probe, Push, Reboot, Step
+from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan import (
-    Lines,
     describe_hosts,
 )
 from orchestrator.core.text import MAX_LISTED, format_duration, format_size, pluralize, printable, shell_line

@@ -13,8 +13,9 @@ from typing import Any
 
 import pytest
 
-from orchestrator.app.runs.execute import CompletedRun
-from orchestrator.cli.exit import print_run_result
+from orchestrator.app.session.session import Session
+from orchestrator.cli.exit import show
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import HaltedError
 from tests.support import builders
@@ -127,15 +128,15 @@ def test_unwritable_report_does_not_change_run_outcome(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "stdout", FullFile())
-    print_run_result(CompletedRun(builders.plan(), RunResult(), 1.0), Path("prod.yml"), as_json=True)
+    show(CompletedRun(builders.plan(), RunResult(), 1.0), Session(), as_json=True)
     failed = CompletedRun(builders.plan(), RunResult(), 1.0, error=HaltedError("workers failed"))
-    with pytest.raises(HaltedError):
-        print_run_result(failed, Path("prod.yml"), as_json=False)
+    with pytest.raises(SystemExit, match="10"):
+        show(failed, Session(), as_json=False)
     assert capsys.readouterr().err.count("cannot write the report: No space left on device\n") == 2
 
 
 def test_run_report_is_printed_as_json(capsys: pytest.CaptureFixture[str]) -> None:
-    print_run_result(CompletedRun(builders.plan(), RunResult(), 1.0), Path("prod.yml"), as_json=True)
+    show(CompletedRun(builders.plan(), RunResult(), 1.0), Session(), as_json=True)
     document: dict[str, Any] = json.loads(capsys.readouterr().out)
     assert document["kind"] == "result"
 

@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
+from orchestrator.app.session.session import Session
 from orchestrator.cli import exit as ending
-from orchestrator.cli.exit import print_json, run_command
+from orchestrator.cli.exit import show
 from orchestrator.cli.main import main
-from orchestrator.core.report.json_output import check_json
+from orchestrator.core.report.findings import CheckResult
 from orchestrator.errors import RefusedError
 from tests.support.snapshots import BINARIES
 from tests.unit.cli.typed import commands, needed, takes
@@ -73,13 +74,9 @@ def test_stdout_is_empty_without_json_option(run_cli: RunCli) -> None:
 def test_failure_after_result_prints_no_second_document(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    async def work() -> None:
-        print_json(check_json(()))
-        raise RefusedError("blocked")
-
     monkeypatch.setattr(sys, "argv", ["orchestrator", "check", "--json"])
     monkeypatch.setattr(ending, "_json_printed", False)
     with pytest.raises(SystemExit) as stop:
-        run_command(work)
+        show(CheckResult((), error=RefusedError("blocked")), Session(), as_json=True)
     assert stop.value.code == 3
     assert json.loads(capsys.readouterr().out)["kind"] == "check"

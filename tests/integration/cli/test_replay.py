@@ -121,7 +121,7 @@ def test_compressed_and_encrypted_segments():
 
 def test_damaged_or_oversized_segment_is_a_wal_error(monkeypatch):
     identity, recipient = make_age_key(Path("key"))
-    monkeypatch.setenv(segments.IDENTITY_FILE_VARIABLE, str(identity))
+    monkeypatch.setenv("ORCHESTRATOR_IDENTITY_FILE", str(identity))
     encrypt_bytes(bytes(2000), Path("segment"), read_recipients([recipient]))
     with pytest.raises(WalError, match="damaged"):
         segments.unpack_segment(Path("segment").read_bytes()[:-1], "0.wal.age")

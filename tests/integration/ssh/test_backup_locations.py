@@ -10,6 +10,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,8 +26,11 @@ from orchestrator.adapters.stores.sftp import SftpFiles
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.catalog import list_backups_at, resolve_snapshot_location
-from orchestrator.app.sources.locations import open_backup_store, open_location, readable_snapshot
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.app.sources.catalog import list_backups_at, locate_snapshot
+from orchestrator.app.sources.locations import open_backup_store, open_location
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
     FileFingerprint,
@@ -132,7 +136,7 @@ async def test_backup_is_stored_listed_read_and_removed(site: BackupSite) -> Non
         await store.remove(f"{SECOND}.db")
         await store.remove(f"{SECOND}.db")
         assert [backup.name for backup in await store.list_backups(CLUSTER)] == [FIRST]
-    async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
+    async with loaded(address) as snapshot:
         assert snapshot.path.read_bytes() == CONTENT
         assert snapshot.address == address
         assert read_backup_metadata(snapshot.metadata) == backup_metadata(CONTENT)
@@ -159,7 +163,7 @@ async def test_encrypted_backup_is_stored_listed_and_read_with_its_key(
         (stored,) = await store.list_backups(CLUSTER)
         assert (stored.name, stored.file, stored.good) == (FIRST, f"{FIRST}.db.zst.age", True)
     monkeypatch.setenv(IDENTITY_FILE_VARIABLE, str(key))
-    async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
+    async with loaded(address) as snapshot:
         assert snapshot.path.read_bytes() == content
         assert read_backup_metadata(snapshot.metadata) == metadata
     async with open_backup_store(parse_destination(site.address)) as (store, _):
@@ -190,12 +194,18 @@ async def test_snapshot_without_metadata_is_read(site: BackupSite) -> None:
         address = await store_backup(store, spool, FIRST)
     if site.files:
         (site.files / f"{FIRST}.json").unlink()
-        async with readable_snapshot(parse_location(address), QuietReporter()) as snapshot:
+        async with loaded(address) as snapshot:
             assert snapshot.metadata == b""
     else:
         location = parse_location(f"{site.address}/none.db")
         assert isinstance(location, ObjectStoreLocation)
         assert await ObjectStoreFiles(location).read_metadata() == b""
+
+
+@asynccontextmanager
+async def loaded(typed: str, cluster: Cluster | None = None) -> AsyncIterator[ReadableSnapshot]:
+    async with Session.on(cluster) if cluster else Session.for_files(None, quiet=True) as session:
+        yield await load_snapshot(SnapshotRequest.parse(typed, None), session)
 
 
 async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Sshd, tmp_path: Path) -> None:
@@ -208,14 +218,12 @@ async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Ss
         opened = await pool.open(["master-1"])
         cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for name, expected in (("with facts.db", backup_metadata(CONTENT)), ("without.db", None)):
-            async with readable_snapshot(
-                parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster
-            ) as snapshot:
+            async with loaded(f"master-1:{tmp_path}/{name}", cluster) as snapshot:
                 assert snapshot.path.read_bytes() == CONTENT
                 assert (read_backup_metadata(snapshot.metadata) if snapshot.metadata else None) == expected
         (tmp_path / "without.db.sha256").write_text("0" * 64)
         with pytest.raises(RefusedError, match="does not match its checksum file"):
-            async with readable_snapshot(parse_location(f"master-1:{tmp_path}/without.db"), QuietReporter(), cluster):
+            async with loaded(f"master-1:{tmp_path}/without.db", cluster):
                 pass
 
 
@@ -233,7 +241,7 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
         cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for wanted in (f"master-1:{directory}/", "latest"):
             assert (
-                str(await resolve_snapshot_location(parse_snapshot(wanted), cluster))
+                str(await locate_snapshot(parse_snapshot(wanted), Session.on(cluster)))
                 == f"master-1:{directory}/{SECOND}.db"
             )
         backups = await list_backups_at(parse_location(f"master-1:{directory}"), cluster)
@@ -241,7 +249,7 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
         only_snapshot = tmp_path / "openshift/snapshot_2026-11-23_030007.db"
         only_snapshot.parent.mkdir()
         only_snapshot.write_bytes(CONTENT)
-        assert str(await resolve_snapshot_location(parse_snapshot(str(only_snapshot.parent)), cluster)) == str(
+        assert str(await locate_snapshot(parse_snapshot(f"{only_snapshot.parent}/"), Session.on(cluster))) == str(
             only_snapshot
         )
         with pytest.raises(UsageError, match="master-1: cannot list /none"):
@@ -268,7 +276,7 @@ async def test_missing_snapshot_is_reported(site: BackupSite) -> None:
     if site.address == str(site.files):
         return  # a missing local file is reported when it is read
     with pytest.raises(UsageError, match="cannot read"):
-        async with readable_snapshot(parse_location(f"{site.address}/none.db"), QuietReporter()):
+        async with loaded(f"{site.address}/none.db"):
             pass
 
 
@@ -333,7 +341,7 @@ async def test_plain_http_requires_aws_allow_http(home: Path, swift: Swift, monk
         monkeypatch.setenv(name, value)
     monkeypatch.delenv("AWS_ALLOW_HTTP")
     with pytest.raises(OrchestratorError):
-        async with readable_snapshot(parse_location("s3://backups/any.db"), QuietReporter()):
+        async with loaded("s3://backups/any.db"):
             pass
 
 
@@ -345,10 +353,10 @@ async def test_checksum_file_is_verified(site: BackupSite) -> None:
                 sha256 = await spool.receive(file, chunks(content), lambda _: None)
                 sent = FileFingerprint(size_bytes=len(content), sha256=sha256)
                 await store.store_companion(file, spool.part_path(file), sent, lambda _: None)
-    async with readable_snapshot(parse_location(f"{site.address}/good.db"), QuietReporter()) as snapshot:
+    async with loaded(f"{site.address}/good.db") as snapshot:
         assert snapshot.path.read_bytes() == b"data"
     with pytest.raises(RefusedError, match="does not match its checksum file"):
-        async with readable_snapshot(parse_location(f"{site.address}/bad.db"), QuietReporter()):
+        async with loaded(f"{site.address}/bad.db"):
             pass
 
 

@@ -19,6 +19,7 @@ from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.restore import undo
 from orchestrator.app.restore.put_back import plan_put_back
 from orchestrator.app.runs import execute
+from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.core.backups.host_changes import FileState
@@ -127,14 +128,14 @@ async def test_put_back_recreates_deleted_files(declared: Inventory, archive: st
     for name in MASTERS:
         shutil.rmtree(tmp_path / name / "etc")
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, archive, INVENTORY)
+        planned = await plan_put_back(cluster, archive)
         assert {state for states in planned.states.values() for state in states.values()} == {FileState.MISSING}
         assert planned.plan is not None
         assert "SECRET" not in canonical_json(planned.plan)
         result = await execute.run_plan(cluster, planned.plan)
         assert result.error is None
         assert [file_listing(tmp_path / name / "etc") for name in MASTERS] == before
-        assert (await plan_put_back(cluster, archive, INVENTORY)).plan is None
+        assert (await plan_put_back(cluster, archive)).plan is None
     contents = [path.read_bytes() for path in tmp_path.rglob("*") if path.is_file() and "/etc/" not in str(path)]
     assert contents
     assert not [content for content in contents if b"SECRET of all" in content], (
@@ -152,7 +153,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
     shutil.rmtree(tmp_path / "master-2/etc")
     (tmp_path / "master-2/etc").write_text("a disk that is not mounted")
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, archive, INVENTORY)
+        planned = await plan_put_back(cluster, archive)
         assert planned.plan is not None
         with pytest.raises(HaltedError, match=r"commit\.files/master-2: failed"):
             await execute.run_plan(cluster, planned.plan)
@@ -161,7 +162,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
-        await undo.execute_undo(undo_plan)
+        await run_plan(cluster, await undo.fence_and_replan(undo_plan))
         assert file_listing(tmp_path / "master-1/etc") == before
         assert tree(tmp_path / "master-2/etc").keys() == set()
 
@@ -171,10 +172,10 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
     key = tmp_path / "master-1/etc/kubernetes/pki/ca.key"
     key.write_text("renewed since then")
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, archive, INVENTORY)
+        planned = await plan_put_back(cluster, archive)
         assert planned.plan is not None
         await execute.run_plan(cluster, planned.plan)
-        await undo.execute_undo(await undo.plan_undo(cluster, "finish", planned.plan.run))
+        await run_plan(cluster, await undo.fence_and_replan(await undo.plan_undo(cluster, "finish", planned.plan.run)))
         with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
             await undo.plan_undo(cluster, "rollback", planned.plan.run)
     assert key.read_text() == "SECRET of all"
@@ -187,10 +188,10 @@ async def _fail_on_confirm(plan: Plan) -> None:
 async def test_foreign_or_invalid_archive_is_refused(declared: Inventory, archive: str, tmp_path: Path) -> None:
     async with open_cluster(declared.model_copy(update={"cluster": "prod-2"})) as cluster:
         with pytest.raises(RefusedError, match=r"is of cluster contract, not of prod-2"):
-            await plan_put_back(cluster, archive, INVENTORY)
+            await plan_put_back(cluster, archive)
     async with open_cluster(declared) as cluster:
         for name in (archive, f"{archive}.none"):
             if name == archive:
                 Path(archive).write_bytes(b"SQLite format 3")
             with pytest.raises(UsageError):
-                await plan_put_back(cluster, name, INVENTORY)
+                await plan_put_back(cluster, name)

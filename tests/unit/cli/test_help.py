@@ -10,7 +10,7 @@ import pytest
 import typer
 from typer.testing import CliRunner
 
-from orchestrator.cli.groups import MODULES
+from orchestrator.cli.groups import MODULES, SUMMARIES
 from orchestrator.cli.main import app, load_all_commands
 
 
@@ -39,8 +39,9 @@ def test_each_example_can_be_copied_as_one_line(pages: dict[str, str]) -> None:
         assert len(example) < 2 or example[1].lstrip().startswith("orchestrator "), example
 
 
-def test_every_command_has_a_group(pages: dict[str, str]) -> None:
-    assert "\nOther:\n" not in pages["--help"]
+def test_root_help_lists_every_command_with_its_own_summary() -> None:
+    listed = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}
+    assert listed == {name: command.get_short_help_str(200) for name, command in load_all_commands().commands.items()}
 
 
 def test_every_command_has_a_page(pages: dict[str, str]) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.app.session import terminal
+from orchestrator.app.session.session import Session
 from orchestrator.cli.exit import run_command
 from orchestrator.engine import stop
 from orchestrator.engine.stop import StopState
@@ -22,12 +23,12 @@ def test_interrupt_suggests_resume_only_during_run(
     monkeypatch.setattr(stop, "_last_signal", 0)  # monkeypatch restores both for later tests
     monkeypatch.setattr(stop, "_during_a_run", False)
 
-    async def work() -> None:
+    async def work(_: None, session: Session) -> None:
         with terminal.stop_on_signals(StopState(is_plan_running=has_begun)):
             signal.raise_signal(signal.SIGINT)
             signal.raise_signal(signal.SIGINT)
             await asyncio.sleep(60)
 
     with pytest.raises(SystemExit, match="130"):
-        run_command(work, Path("prod.yml"))
+        run_command(work, None, Session(Path("prod.yml")))
     assert f"next: orchestrator {command}" in capsys.readouterr().err

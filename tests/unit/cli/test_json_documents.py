@@ -32,28 +32,29 @@ from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.changes import ChangeVerb, ObjectChange
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.timeline import RevisionClock
-from orchestrator.core.report.changes import changes_document
-from orchestrator.core.report.fleet import ClusterResult, FleetDocument
-from orchestrator.core.report.init_result import init_json
-from orchestrator.core.report.json_output import (
-    backup_json,
-    backup_list_json,
-    backup_status_json,
-    check_json,
-    error_json,
-    plan_json,
-    put_back_json,
-    result_json,
-    salvage_json,
-    schedule_json,
-    status_json,
+from orchestrator.core.report.backups import (
+    BackupList,
+    BackupResult,
+    PutBackPlan,
+    SalvageResult,
+    ScheduleChange,
+    ScheduleStatus,
 )
+from orchestrator.core.report.changes import changes_document
+from orchestrator.core.report.documents import (
+    error_json,
+)
+from orchestrator.core.report.findings import CheckResult
+from orchestrator.core.report.fleet import ClusterResult, FleetDocument
+from orchestrator.core.report.init_result import InitResult
 from orchestrator.core.report.objects import changes_json, counts_json, objects_json
+from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.recovery import recovery_json
 from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.replay import ReplayDocument
-from orchestrator.core.report.run_status import StatusSummary
-from orchestrator.core.report.runs import runs_json
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_status import RunStatus, StatusSummary
+from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError
@@ -130,12 +131,12 @@ def inspection() -> Inspection:
 
 
 SAMPLES: dict[str, BaseModel] = {
-    "backup": backup_json(
+    "backup": BackupResult(
         "a.db", METADATA, ("b",), {}, ConsistencyResult(5, ("master-1",), {"master-2": "HashKV 1"}, ())
-    ),
+    ).document(),
     "backup-facts": METADATA,
-    "backup-list": backup_list_json("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)),
-    "backup-status": backup_status_json((STATUS,), {"master-2": "timeout"}),
+    "backup-list": BackupList("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)).document(),
+    "backup-status": ScheduleStatus((STATUS,), {"master-2": "timeout"}).document(),
     "changes": changes_document(
         (ObjectChange(ObjectKey("namespaces", "", "shop"), ChangeVerb.DELETED, 7, is_exact=True, time_s=None),),
         InferredLog(lambda: iter(()), 1, 9, RevisionClock()),
@@ -143,26 +144,28 @@ SAMPLES: dict[str, BaseModel] = {
         (),
         ("-i", "prod.yml"),
     ),
-    "check": check_json((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)),
+    "check": CheckResult((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)).document(),
     "error": error_json(RefusedError("a check blocks"), "orchestrator check"),
     "fleet": FleetDocument(action="verify", clusters=(ClusterResult(cluster="a", inventory="a.yml", what="x"),)),
-    "init": init_json("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)),
-    "plan": plan_json(PLAN, CHANGES),
-    "put-back": put_back_json({"master-1": {"/etc/kubernetes/admin.conf": FileState.MISSING}}, ("master-2",)),
+    "init": InitResult("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)).document(),
+    "plan": PlanPreview(PLAN, CHANGES).document(),
+    "put-back": PutBackPlan({"master-1": {"/etc/kubernetes/admin.conf": FileState.MISSING}}, ("master-2",)).document(),
     "recovery": recovery_json("a.db", "prod-1", RECOVERY, RecoveryOutcome({})),
     "rehearsal": rehearsal_json("a.db", Rehearsal(METADATA.snapshot, HASH_KV, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
-    "result": result_json(PLAN, RunResult(proof=Proof("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()),
-    "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, commands=("rollback",)),), {"r0": "why"}), ("master-2",)),
-    "salvage": salvage_json(
+    "result": CompletedRun(PLAN, RunResult(proof=Proof("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()).document(),
+    "runs": RunList(
+        "prod-1", RunHistory((PastRun(PLAN, commands=("rollback",)),), {"r0": "why"}), ("master-2",)
+    ).document(),
+    "salvage": SalvageResult(
         "a.db",
         METADATA,
         (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),),
         {},
         {"master-2": "timed out"},
-    ),
+    ).document(),
     "saved-plan": PLAN,
-    "schedule": schedule_json(("master-1: + a line",)),
+    "schedule": ScheduleChange(("master-1: + a line",)).document(),
     "snapshot": inspection(),
     "snapshot-diff": changes_json(CHANGES),
     "snapshot-objects": objects_json((StoredObject(ObjectKey("pods", "shop", "cart"), b"", 7),)),
@@ -183,9 +186,9 @@ SAMPLES: dict[str, BaseModel] = {
         ),
     ),
     "snapshot-resources": counts_json({("pods", "shop"): 1}),
-    "status": status_json(
+    "status": RunStatus(
         PLAN, RECORDS, {"master-1": CLAIM}, StatusSummary("STOPPED"), ({"kind": "torn", "line": 31},)
-    ),
+    ).document(),
     "verification": verification_json(VERIFICATION),
 }
 

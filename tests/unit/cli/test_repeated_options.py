@@ -3,8 +3,8 @@
 import pytest
 import typer.main
 
+from orchestrator.cli.groups import find_repeated_option
 from orchestrator.cli.main import app
-from orchestrator.cli.repeated import find_repeated_option
 
 PROGRAM = typer.main.get_command(app)
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.command_text import shell_assignments
 from orchestrator.adapters.stores.master import MasterSnapshot
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.script_header import shell_assignments
 from orchestrator.errors import OrchestratorError
 from tests.support import builders
 

@@ -9,9 +9,10 @@ from unittest.mock import MagicMock
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.restore.planning import make_plan
+from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Reporter
@@ -31,7 +32,8 @@ async def failure_of_plan(path: Path, content: bytes, *overrides: str) -> Orches
     hosts = connections({host.name: UNREACHABLE for host in inventory().hosts})
     cluster = Cluster(inventory(), KUBLR, scripts(), hosts, SystemClock(), MagicMock(Reporter))
     with pytest.raises(OrchestratorError) as raised:
-        await make_plan(cluster, ReadableSnapshot(path, str(path)), frozenset(overrides))
+        request = PlanRequest(SnapshotRequest.parse(str(path), None), frozenset(overrides))
+        await make_plan(request, ReadableSnapshot(path, str(path)), cluster)
     return raised.value
 
 

@@ -12,14 +12,15 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.codec import CodecOptions
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.backups.salvage import salvage
+from orchestrator.app.backups.salvage import SalvageRequest, salvage
 from orchestrator.app.backups.schedules import plan_schedule
 from orchestrator.app.backups.take import back_up
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
-from orchestrator.core.backups.salvage import salvage_lines
 from orchestrator.core.model.outcome import Command, Failure, Output
-from orchestrator.core.report.json_output import salvage_json
+from orchestrator.core.report.backups import SalvageResult
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Connections, Remote
@@ -50,7 +51,9 @@ def cluster() -> Cluster:
 
 async def test_salvage_continues_with_other_masters(tmp_path: Path) -> None:
     with pytest.raises(OrchestratorError, match=r"nothing salvaged: master-1: .*I/O error; master-3: login refused"):
-        await salvage(cluster(), tmp_path / "a.db", None)
+        await salvage(
+            SalvageRequest(tmp_path / "a.db", SnapshotRequest.parse("latest", None, "end")), Session.on(cluster())
+        )
 
 
 async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
@@ -72,11 +75,14 @@ async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
         cluster(), inventory=builders.inventory(1, 0), connections=Connections({"master-1": cast(Remote, NoTimers())})
     )
     with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no response in time"):
-        await plan_schedule(single_master, None, Path("prod-1.yml"))
+        await plan_schedule(single_master, None)
 
 
 def test_salvage_result_names_unreachable_masters() -> None:
     facts = describe_backup("prod-1", "2026-11-23T03:00:07Z", builders.masters()["master-1"], builders.snapshot_facts())
     unreachable = {"master-3": "login refused"}
-    assert "may have newer writes: login refused" in dict(salvage_lines("a.db", facts, (), {}, unreachable))["master-3"]
-    assert salvage_json("a.db", facts, (), {}, unreachable).silent == unreachable
+    assert (
+        "may have newer writes: login refused"
+        in dict(SalvageResult("a.db", facts, (), {}, unreachable).lines())["master-3"]
+    )
+    assert SalvageResult("a.db", facts, (), {}, unreachable).document().silent == unreachable

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.checksums import verify_local_checksum
-from orchestrator.cli.session import open_standalone_snapshot
 from orchestrator.errors import RefusedError
 
 SUM, OTHER = hashlib.sha256(b"data").hexdigest(), "0" * 64
@@ -47,11 +48,8 @@ def test_checksum_file_without_matching_entry_is_a_warning(
     assert "warning: not checked" in capsys.readouterr().err
 
 
-def test_standalone_commands_verify_checksum(tmp_path: Path) -> None:
+async def test_loading_a_snapshot_verifies_its_checksum(tmp_path: Path) -> None:
     (tmp_path / "a.db").write_bytes(b"data")
     (tmp_path / "a.db.sha256").write_text(OTHER)
-    with (
-        pytest.raises(RefusedError, match="checksum file"),
-        open_standalone_snapshot(str(tmp_path / "a.db"), None, quiet=True),
-    ):
-        pass
+    with pytest.raises(RefusedError, match="checksum file"):
+        await load_snapshot(SnapshotRequest.parse(str(tmp_path / "a.db"), None), Session.for_files(None, quiet=True))

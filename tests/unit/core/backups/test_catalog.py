@@ -26,7 +26,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.report.backups import backup_lines, backup_rows, describe_backup_checks
+from orchestrator.core.report.backups import BackupResult, backup_rows, describe_backup_checks
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
@@ -177,7 +177,9 @@ def test_surviving_member_is_used_without_quorum() -> None:
     metadata = describe_backup("prod-1", "2026-11-23T03:00:07Z", facts["master-3"], snapshot_facts())
     assert not metadata.has_quorum
     assert '"has_quorum":false' in format_metadata(metadata)
-    assert dict(backup_lines("/b/x.db", metadata, (), {}))["no quorum"].startswith("this is the data of master-3 alone")
+    assert dict(BackupResult("/b/x.db", metadata, (), {}).lines())["no quorum"].startswith(
+        "this is the data of master-3 alone"
+    )
     (finding,) = check_changes_since_backup(metadata, snapshot_facts(), inventory(), facts)
     assert (finding.name, finding.severity) == ("no-quorum", Severity.WARN)
 

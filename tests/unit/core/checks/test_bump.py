@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import RestoreMethod
 from orchestrator.core.checks.bump import (
     AUTO_REVISIONS,
     bump_amount,
@@ -14,6 +13,7 @@ from orchestrator.core.checks.bump import (
     check_stale_watches,
     stale_bump_reason,
 )
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart

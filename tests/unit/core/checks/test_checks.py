@@ -9,7 +9,9 @@ import pytest
 
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core import checks
-from orchestrator.core.checks import AIDED_METHOD, NEEDED_TOOLS, RestoreMethod, blockers
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.hosts import NEEDED_TOOLS
+from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, Disk, HostFacts, LiveMember
 from orchestrator.core.hosts.trust import Certificate, Trust

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import RestoreMethod, check_all
+from orchestrator.core.checks import check_all
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.encryption import EncryptionRule, decryption_keys
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import Disk

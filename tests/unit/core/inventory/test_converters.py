@@ -11,7 +11,7 @@ import pytest
 from orchestrator.adapters.config.drafts import load_draft
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.app.init.from_file import draft_from_file
+from orchestrator.app.init.command import draft_from_file
 from orchestrator.core.inventory.converters import draft_from_nodes
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.inventory.file_kinds import HostFileKind, detect_file_kind

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import WAL_BYTES
 from orchestrator.core.checks.join import check_join, check_join_disk_space
+from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks import RestoreMethod, blockers, check_all
+from orchestrator.core.checks import blockers, check_all
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
@@ -13,7 +14,7 @@ from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
-from orchestrator.core.report.result import result_lines
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, plan
@@ -193,7 +194,7 @@ def test_pause_step_moves_to_another_master() -> None:
 @pytest.mark.parametrize("restore", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
 def test_report_warns_against_starting_left_out_master(restore: Plan) -> None:
     result = RunResult(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
-    lines = dict(result_lines(restore, result, 60.0, "prod-1.yml"))
+    lines = dict(CompletedRun(restore, result, 60.0, inventory="prod-1.yml").lines())
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]
     assert lines["left out"].endswith("with an empty one: `join master-2`")

@@ -11,7 +11,7 @@ from orchestrator.core.model.plan import Estimate, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
 from orchestrator.core.plans.summary import binding_facts
-from orchestrator.core.report.result import result_lines
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import scripts_used_by
@@ -73,7 +73,7 @@ def test_no_step_starts_or_stops_a_service() -> None:
     ],
 )
 def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_command: str) -> None:
-    lines = dict(result_lines(put_back, RunResult(), 5.0, "prod-1.yml", identity="key.txt"))
+    lines = dict(CompletedRun(put_back, RunResult(), 5.0, inventory="prod-1.yml", identity="key.txt").lines())
     assert lines["next"] == f"orchestrator {next_command}"
     assert lines["result"] == "written: every path is as in the archive; no service was started"
 
@@ -81,7 +81,7 @@ def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_
 def test_next_command_leaves_out_same_masters() -> None:
     put_back = plan("master-1", "master-2")
     put_back = put_back.model_copy(update={"inventory": put_back.inventory.leave_out(["master-3"])})
-    lines = dict(result_lines(put_back, RunResult(), 5.0, "prod-1.yml"))
+    lines = dict(CompletedRun(put_back, RunResult(), 5.0, inventory="prod-1.yml").lines())
     assert lines["next"] == "orchestrator restore -i prod-1.yml --snapshot /backups/ --without master-3"
 
 

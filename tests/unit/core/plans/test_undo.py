@@ -25,7 +25,7 @@ from orchestrator.core.plans.undo.target import (
     with_member_paths,
 )
 from orchestrator.core.proof.agreement import AgreementOutput, judge_equal
-from orchestrator.core.report.result import result_lines
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import is_released
@@ -462,7 +462,7 @@ def test_undo_on_minority_does_not_wait_for_quorum(kind: PlanKind) -> None:
     undo = target.plan.model_copy(
         update={"kind": kind, "undoes": RUN, "phases": trimmed, "snapshot": None, "snapshot_path": ""}
     )
-    lines = dict(result_lines(undo, RunResult(), 60.0, "prod-1.yml"))
+    lines = dict(CompletedRun(undo, RunResult(), 60.0, inventory="prod-1.yml").lines())
     assert "too few masters are left for a quorum" in lines["result"]
     assert lines["next"] == "orchestrator check -i prod-1.yml --without master-2 --without master-3"
 

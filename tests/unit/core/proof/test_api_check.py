@@ -21,7 +21,7 @@ from orchestrator.core.proof.api_queries import (
     read_api_responses,
 )
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind, StaleObject
-from orchestrator.core.report.json_output import result_json
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.kubernetes.registry import api_resource
 from tests.support import builders
@@ -203,7 +203,11 @@ def test_empty_output_gives_empty_responses() -> None:
 
 
 def result_text(printed: Printed, result: ApiCheckResult) -> str:
-    return printed(print_result, plan(), RunResult(proof=PROOF), 20.0, "prod-1.yml", result, width=200)
+    return printed(
+        print_result,
+        CompletedRun(plan(), RunResult(proof=PROOF), 20.0, inventory="prod-1.yml", served=result),
+        width=200,
+    )
 
 
 def test_result_states_what_is_proven(printed: Printed) -> None:
@@ -230,11 +234,11 @@ def test_result_reports_api_failure_and_etcd_proof(printed: Printed) -> None:
 
 
 def test_json_has_responses_and_failures() -> None:
-    output = result_json(plan(), RunResult(proof=PROOF), 1.0, None, check_api(counts(64)))
+    output = CompletedRun(plan(), RunResult(proof=PROOF), 1.0, None, check_api(counts(64))).document()
     document = json.loads(output.model_dump_json())["api"]
     assert [response["host"] for response in document["answers"]] == list(HOSTS)
     assert document["failures"][0]["what"] == "its API server has 64 configmaps, the snapshot 60"
-    assert result_json(plan(), RunResult(), 1.0).api is None
+    assert CompletedRun(plan(), RunResult(), 1.0).document().api is None
 
 
 def test_only_404_means_that_a_resource_is_not_served():

@@ -7,7 +7,7 @@ from orchestrator.app.runs.served import old_pods_error
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.old_pods import ContainerAges, find_old_pods, pod_age_queries, read_ages
-from orchestrator.core.report.json_output import result_json
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.etcd.details import Bump
 from tests.support import builders
@@ -54,8 +54,8 @@ def test_report_lists_old_pods_and_restart_command(printed: Printed) -> None:
     next_command = "orchestrator restart-workers -i prod-1.yml --restart pods"
     assert error.next_step.to_shell("prod-1.yml") == next_command
     result = RunResult(proof=PROOF, old_pods=old_pods)
-    text = printed(print_result, builders.plan(), result, 20.0, "prod-1.yml", width=300)
+    text = printed(print_result, CompletedRun(builders.plan(), result, 20.0, inventory="prod-1.yml"), width=300)
     assert "old pods    worker-1: default/0, default/1" in text
     assert "and 2 more\n" in text
     assert f"next        {next_command}\n" in text
-    assert result_json(builders.plan(), result, 20.0).old_pods["worker-2"] == ("default/z",)
+    assert CompletedRun(builders.plan(), result, 20.0).document().old_pods["worker-2"] == ("default/z",)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.report.run_report import AttemptResult, RunReport, make_report
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_report import RunReport, make_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event
 from orchestrator.core.text import format_utc
@@ -46,5 +47,5 @@ def history(plan: Plan, *, reason: str = "") -> list[Event]:
 
 
 def report_of(plan: Plan, reason: str = "exit 1: no space left") -> RunReport:
-    end = AttemptResult(RunResult(proof=PROOF), 251.0)
+    end = CompletedRun(plan, RunResult(proof=PROOF), 251.0)
     return make_report(plan, history(plan, reason=reason), "2026-11-22T04:00:00Z", BEGAN_S + 200000, end=end)

@@ -8,7 +8,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.json_output import plan_json
+from orchestrator.core.report.plan import PlanPreview
 from orchestrator.frozen import canonical_json
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
@@ -50,11 +50,11 @@ def cost_section(text: str) -> str:
 
 
 def test_cost_matches_golden_file(printed: Printed) -> None:
-    assert_golden("cost-80.txt", cost_section(printed(print_plan, plan(COST))))
+    assert_golden("cost-80.txt", cost_section(printed(print_plan, PlanPreview(plan(COST)))))
 
 
 def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
-    text = cost_section(printed(print_plan, plan(COST), resource_costs=ROWS, width=200))
+    text = cost_section(printed(print_plan, PlanPreview(plan(COST), rows=ROWS, lists_objects=True), width=200))
     lines = [line.strip() for line in text.splitlines() if line.startswith("    ")]
     assert lines == [
         "+ configmaps shop/cart",
@@ -72,33 +72,33 @@ def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
 
 
 def test_skipped_comparison_shows_reason(printed: Printed) -> None:
-    text = cost_section(printed(print_plan, plan(Cost(reason="no member responds")), width=200))
+    text = cost_section(printed(print_plan, PlanPreview(plan(Cost(reason="no member responds"))), width=200))
     assert "compared  nothing: no member responds" in text
     assert "objects" not in text
 
 
 def test_absence_of_changes_is_stated(printed: Printed) -> None:
-    text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": ()})), width=200))
+    text = cost_section(printed(print_plan, PlanPreview(plan(COST.model_copy(update={"resources": ()}))), width=200))
     assert "nothing was created, changed or deleted after the snapshot" in text
 
 
 def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
     new, old = Changes(total=1, names=("csi-new",)), Changes(total=1, names=("csi-old",))
     moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
-    text = cost_section(printed(print_plan, plan(COST.model_copy(update={"resources": moved})), width=200))
+    text = cost_section(printed(print_plan, PlanPreview(plan(COST.model_copy(update={"resources": moved}))), width=200))
     assert "detach them at the storage provider: csi-new" in text
     assert "count as attached; delete these VolumeAttachments: csi-old" in text
 
 
 def test_diverged_history_is_reported(printed: Printed) -> None:
-    text = printed(print_plan, plan(COST.model_copy(update={"one_history": False})), width=200)
+    text = printed(print_plan, PlanPreview(plan(COST.model_copy(update={"one_history": False}))), width=200)
     assert "is not a later state of this snapshot" in text
     assert "how many will change is unknown" in text
 
 
 def test_namespaces_are_in_json_but_not_in_saved_plan() -> None:
     restore = plan(COST)
-    document = json.loads(plan_json(restore, ROWS).model_dump_json())
+    document = json.loads(PlanPreview(restore, ROWS).document().model_dump_json())
     assert [(row["resource"], row["namespace"]) for row in document["cost"]["resources"]] == [
         (row.resource, row.namespace) for row in ROWS
     ]

@@ -9,7 +9,7 @@ from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.model.proof import restored_state
 from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence
 from orchestrator.core.report.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
-from orchestrator.core.report.json_output import result_json
+from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
@@ -68,7 +68,9 @@ def test_previous_count_is_unknown_without_comparison() -> None:
 
 
 def test_evidence_json() -> None:
-    document = json.loads(result_json(builders.plan(), RunResult(), 1.0, evidence()).model_dump_json())["evidence"]
+    document = json.loads(CompletedRun(builders.plan(), RunResult(), 1.0, evidence()).document().model_dump_json())[
+        "evidence"
+    ]
     assert document["members"][0]["hash_kv"] == str(SNAPSHOT.hash_kv)
     assert document["stale"][0] == {"kind": "node", "name": "w2", "host": "", "command": "kubectl delete node w2"}
     assert {row["resource"]: row["now"] for row in document["resources"]}["pods"] == 2

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.adapters.screen.check_tables import print_error, print_findings
-from orchestrator.core.report.json_output import check_json
+from orchestrator.core.report.findings import CheckResult
 from orchestrator.errors import RefusedError, UsageError
 from tests.support.screens import Printed
 from tests.unit.core.report.sample_findings import FINDINGS, HOSTS
@@ -22,10 +22,10 @@ def test_no_findings(printed: Printed) -> None:
 
 
 def test_json() -> None:
-    document = check_json(FINDINGS, HOSTS)
+    document = CheckResult(FINDINGS, HOSTS).document()
     assert (document.format, document.kind, document.ok) == (1, "check", False)
     assert document.findings[0] == FINDINGS[0]
-    assert check_json(FINDINGS[3:]).ok
+    assert CheckResult(FINDINGS[3:]).document().ok
 
 
 def test_error_wraps_message_but_not_command(printed: Printed) -> None:

@@ -13,7 +13,8 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState, ProbeAnsw
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import WorkerRestartPlanner
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.run_status import RunStatus, summarize_status
 from orchestrator.core.runs.progress import step_failure_error
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list
@@ -34,7 +35,9 @@ def test_truncate_list() -> None:
 def test_verbose_plan_shows_similar_commands_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200, batch="25%"))
     small_plan = builders.plan(builders.inventory(workers=2))
-    text, short = (printed(print_plan, shown_plan, verbose=1, width=200) for shown_plan in (plan, small_plan))
+    text, short = (
+        printed(print_plan, PlanPreview(shown_plan, verbose=1), width=200) for shown_plan in (plan, small_plan)
+    )
     assert len(text.splitlines()) <= len(short.splitlines()) + 2
     assert "look master-1: workers/is_node_ready.sh " in text
     assert "look master-1: (199 more, each with another worker's name)" in text
@@ -65,7 +68,11 @@ def test_status_shows_repeated_reason_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200))
     records = {name: [ActionRecord("claim.take", 1, ActionState.ENDED, 0)] for name in plan.masters}
     records |= {name: [ActionRecord("workers.restart", 1, ActionState.RUNNING, None)] for name in WORKERS[:120]}
-    text = printed(print_status, plan, records, {}, "prod-1.yml", summarize_status(plan, records, {}), width=200)
+    text = printed(
+        print_status,
+        RunStatus(plan, records, {}, summarize_status(plan, records, {}), inventory="prod-1.yml"),
+        width=200,
+    )
     assert "worker-1, worker-2, worker-3 and 117 more: workers.restart is running" in text
     assert text.count("is running") == 1
 

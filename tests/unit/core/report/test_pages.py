@@ -22,7 +22,8 @@ from orchestrator.core.report.pages import (
     build_timeline,
     render_report,
 )
-from orchestrator.core.report.run_report import AttemptResult, make_report, read_report
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_report import make_report, read_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import format_utc
@@ -141,7 +142,7 @@ def test_pages_of_longest_run_are_small() -> None:
         for worker in plan.inventory.workers
     ]
     plan = plan.model_copy(update={"findings": tuple(warnings)})
-    end = AttemptResult(RunResult(proof=PROOF), 251.0)
+    end = CompletedRun(plan, RunResult(proof=PROOF), 251.0)
     report = make_report(plan, tuple(longest_history(plan)), "2026-11-22T04:00:00Z", BEGAN_S + 9000, end=end)
     assert len(render_report(read_templates(), HTML_TEMPLATE, report).encode()) < 300_000
     # A longer text does not fit in a ticket.

@@ -16,7 +16,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Judge, Plan, PlanKind, Reboot
 from orchestrator.core.plans.workers import WorkerRestartPlanner
-from orchestrator.core.report.plan import NO_RETURN_LABEL
+from orchestrator.core.report.plan import NO_RETURN_LABEL, PlanPreview
 from orchestrator.core.text import shell_line
 from orchestrator.distros import KUBLR
 from orchestrator.kubernetes.volumes import Volume
@@ -34,7 +34,7 @@ def full_plan() -> Plan:
 
 def test_smallest_plan(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(masters=1, workers=0, volumes=Volumes.PAUSE))
-    text = printed(print_plan, plan.model_copy(update={"findings": ()}))
+    text = printed(print_plan, PlanPreview(plan.model_copy(update={"findings": ()})))
     assert "Plan: 1 member to restore, 0 workers to restart, 412.0 MiB to send." in text
     assert "none in the inventory" in text
     assert "so that you can put them back" in " ".join(text.split())
@@ -43,7 +43,10 @@ def test_smallest_plan(printed: Printed) -> None:
 
 def test_verbose_shows_every_command(printed: Printed, full_plan: Plan) -> None:
     """The output includes the argv of every step, barrier and other query."""
-    shown = {line.partition(": ")[2] for line in printed(print_plan, full_plan, verbose=1, width=100).splitlines()}
+    shown = {
+        line.partition(": ")[2]
+        for line in printed(print_plan, PlanPreview(full_plan, verbose=1), width=100).splitlines()
+    }
     for phase in full_plan.phases:
         probes = [phase.requires, phase.barrier, *(step.done_if for step in phase.steps)]
         for query in (query for probe in probes if probe for query in probe.looks):
@@ -56,26 +59,26 @@ def test_verbose_shows_every_command(printed: Printed, full_plan: Plan) -> None:
 
 
 def test_verbose_shows_where_commands_run(printed: Printed, full_plan: Plan) -> None:
-    text = printed(print_plan, full_plan, verbose=1)
+    text = printed(print_plan, PlanPreview(full_plan, verbose=1))
     assert "    run  all masters: systemctl stop kublr.service\n" in text
     assert "    run  master-1: safeguard/take.sh agent=/opt/kublr/bin/kublr\n" in text
 
 
 def test_double_verbose_shows_scripts(printed: Printed, full_plan: Plan) -> None:
-    once, twice = (printed(print_plan, full_plan, verbose=number, width=200) for number in (1, 2))
+    once, twice = (printed(print_plan, PlanPreview(full_plan, verbose=number), width=200) for number in (1, 2))
     code = [line.rstrip() for text in full_plan.files.values() for line in text.splitlines() if line.strip()]
     assert set(code) <= set(twice.splitlines())
     assert not set(code) <= set(once.splitlines())
 
 
 def test_point_of_no_return_precedes_start_phase(printed: Printed, full_plan: Plan) -> None:
-    steps = printed(print_plan, full_plan).partition("What happens")[2]
+    steps = printed(print_plan, PlanPreview(full_plan)).partition("What happens")[2]
     assert steps.index("9/13 volumes") < steps.index(NO_RETURN_LABEL) < steps.index("10/13 start")
 
 
 def test_brief_plan_fits_on_a_screen(printed: Printed, full_plan: Plan) -> None:
     """The brief plan precedes the confirmation prompt. It shows every phase and all data loss, but no steps."""
-    assert len(printed(print_plan, full_plan, brief=True, width=120).splitlines()) <= 50
+    assert len(printed(print_plan, PlanPreview(full_plan, brief=True), width=120).splitlines()) <= 50
 
 
 def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
@@ -92,7 +95,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
             "estimate": estimate,
         }
     )
-    text = printed(print_plan, plan)
+    text = printed(print_plan, PlanPreview(plan))
     assert text.startswith("Restart the workers of prod-1\n")
     assert NO_RETURN_LABEL not in text
     assert "2 hosts at a time; no more batches after a failure" in text
@@ -103,7 +106,7 @@ def test_old_data_path_is_shown_per_master(printed: Printed) -> None:
     """The old data is kept inside a data directory that is its own filesystem, and beside any other."""
     facts_by_host = builders.masters()
     facts_by_host["master-2"] = builders.altered(facts_by_host["master-2"], keeps_beside=False)
-    text = printed(print_plan, builders.plan(views=facts_by_host), width=200)
+    text = printed(print_plan, PlanPreview(builders.plan(views=facts_by_host)), width=200)
     beside = f"{builders.DATA}.kr-{builders.RUN} on master-1, master-3"
     assert f"{beside}; {builders.DATA}/.kr-{builders.RUN} on master-2" in text
 
@@ -119,7 +122,7 @@ def test_every_probe_script_has_a_question() -> None:
 
 def test_control_characters_from_hosts_are_replaced(printed: Printed, full_plan: Plan) -> None:
     finding = Finding(name="x", severity=Severity.WARN, what="bad \x1b[2J\x07 name\nand [red]more[/red]")
-    text = printed(print_plan, full_plan.model_copy(update={"findings": (finding,)}))
+    text = printed(print_plan, PlanPreview(full_plan.model_copy(update={"findings": (finding,)})))
     assert "bad ?[2J? name and [red]more[/red]" in text
     assert "\x1b" not in text
 
@@ -134,7 +137,7 @@ def _on_terminal(monkeypatch: pytest.MonkeyPatch, plan: Plan, **environment: str
     stream.isatty = lambda: True  # type: ignore[method-assign]
     console: Console = make_console(stream)
     console.width = 80
-    print_plan(console, plan)
+    print_plan(console, PlanPreview(plan))
     return stream.getvalue()
 
 
@@ -146,7 +149,7 @@ def test_colour_respects_no_color_and_dumb_terminal(monkeypatch: pytest.MonkeyPa
 
 
 def test_colour_carries_no_information(printed: Printed, monkeypatch: pytest.MonkeyPatch, full_plan: Plan) -> None:
-    plain = printed(print_plan, full_plan)
+    plain = printed(print_plan, PlanPreview(full_plan))
     stripped = re.sub(r"\x1b\[[0-9;]*m", "", _on_terminal(monkeypatch, full_plan))
     assert [line.rstrip() for line in stripped.splitlines()] == plain.splitlines()
 
@@ -161,7 +164,7 @@ def test_long_names_are_never_truncated(printed: Printed) -> None:
     plan = builders.plan(
         cluster.model_copy(update={"hosts": hosts}), facts_by_host, overrides=frozenset(("quorum-healthy",))
     )
-    text = printed(print_plan, plan)
+    text = printed(print_plan, PlanPreview(plan))
     row = text[text.index("2/13 safeguard") : text.index("3/13 stage")]
     assert names["master-1"] in row
 
@@ -169,7 +172,7 @@ def test_long_names_are_never_truncated(printed: Printed) -> None:
 @pytest.mark.parametrize("width", [40, 80])
 def test_paths_are_never_split(printed: Printed, full_plan: Plan, width: int) -> None:
     """An operator might copy half of a path into a command that deletes."""
-    text = printed(print_plan, full_plan, width=width)
+    text = printed(print_plan, PlanPreview(full_plan), width=width)
     kept = f"{builders.DATA}.kr-{builders.RUN}"
     assert text.count(kept) == text.count(f"{builders.DATA}.kr-") >= 2
 
@@ -182,7 +185,10 @@ def test_hook_is_shown_with_its_environment(printed: Printed, location: HookPlac
         Volume(name=f"pv-{n}", storage_class="", driver="nfs", handle=f"a:/{n}", claim="") for n in range(12)
     )
     plan = plan.model_copy(update={"volumes": volumes})
-    text, verbose = printed(print_plan, plan, width=120), printed(print_plan, plan, verbose=1, width=120)
+    text, verbose = (
+        printed(print_plan, PlanPreview(plan), width=120),
+        printed(print_plan, PlanPreview(plan, verbose=1), width=120),
+    )
     steps = text.partition("What happens")[2]
     phase = " ".join(steps[steps.index("9/13 volumes") : steps.index(NO_RETURN_LABEL)].split())
     assert f"{where} volumes.hook run /opt/put 'all of it'" in phase
@@ -200,5 +206,5 @@ def test_hook_is_shown_with_its_environment(printed: Printed, location: HookPlac
 
 def test_hook_without_undo_warns_of_manual_undo(printed: Printed) -> None:
     policy = VolumesHook(hook=("/opt/put",), on=HookPlace.MASTERS)
-    text = " ".join(printed(print_plan, builders.plan(builders.inventory(volumes=policy))).split())
+    text = " ".join(printed(print_plan, PlanPreview(builders.plan(builders.inventory(volumes=policy)))).split())
     assert "An abort or a rollback will ask you to undo what the hook did" in text

@@ -12,8 +12,9 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.json_output import plan_json, result_json, status_json
-from orchestrator.core.report.run_status import holder_lines
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_status import RunStatus, holder_lines
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState
 from orchestrator.core.runs.timeline import Outage
@@ -28,7 +29,7 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
     result = good_result(failed_workers=("worker-2",), paused_s=30.0)
-    text = printed(print_result, plan, result, 251.0, "prod-1.yml", width=200)
+    text = printed(print_result, CompletedRun(plan, result, 251.0, inventory="prod-1.yml"), width=200)
     assert len(text.splitlines()) == 9
     assert "hosts file  this run's lines stay on master-1, master-2, master-3" in text
     assert "28s, from the first service stopped until the API servers are ready and the controllers run (11s " in text
@@ -38,24 +39,26 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
 
 
 def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
-    text = printed(print_result, builders.plan(), RunResult(), 20.0, "prod-1.yml", width=120)
+    text = printed(print_result, CompletedRun(builders.plan(), RunResult(), 20.0, inventory="prod-1.yml"), width=120)
     assert "outage      unknown: an earlier attempt stopped the services\n" in text
     assert "as an earlier attempt proved" in text
     assert "cluster id" not in text
 
 
 def test_outage_longer_than_attempt_is_explained(printed: Printed) -> None:
-    text = printed(print_result, builders.plan(), good_result(), 20.0, "prod-1.yml", width=200)
+    text = printed(print_result, CompletedRun(builders.plan(), good_result(), 20.0, inventory="prod-1.yml"), width=200)
     assert "this attempt  20s\n" in text
 
 
 def test_result_without_worker_restart(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(restart=Restart.NONE))
-    assert "leaves the workers alone" in printed(print_result, plan, good_result(), 20.0, "prod-1.yml", width=200)
+    assert "leaves the workers alone" in printed(
+        print_result, CompletedRun(plan, good_result(), 20.0, inventory="prod-1.yml"), width=200
+    )
 
 
 def test_result_json() -> None:
-    document = json.loads(result_json(builders.plan(), good_result(paused_s=8.4), 251.0).model_dump_json())
+    document = json.loads(CompletedRun(builders.plan(), good_result(paused_s=8.4), 251.0).document().model_dump_json())
     assert (document["format"], document["kind"]) == (1, "result")
     assert document["outage_s"] == pytest.approx(50.0)
     assert document["members"] == {"master-1": "etcd0", "master-2": "etcd1", "master-3": "etcd2"}
@@ -68,7 +71,7 @@ def test_result_json() -> None:
 
 def test_plan_json_contains_plan() -> None:
     plan = builders.plan()
-    document = json.loads(plan_json(plan).model_dump_json())
+    document = json.loads(PlanPreview(plan).document().model_dump_json())
     assert Plan.model_validate(document["plan"]) == plan
     assert document["sha256"] == plan.sha256
     assert (document["members"], document["workers_to_restart"]) == (3, 2)
@@ -94,7 +97,11 @@ def status_text(
     width: int = 200,
 ) -> str:
     summary = status_summary(hosts, claims, outage)
-    return printed(print_status, hosts.plan, hosts.records, claims, "prod-1.yml", summary, *history, width=width)
+    return printed(
+        print_status,
+        RunStatus(hosts.plan, hosts.records, claims, summary, *history, inventory="prod-1.yml", shows_history=True),
+        width=width,
+    )
 
 
 def test_status_of_active_run_does_not_suggest_resume(printed: Printed) -> None:
@@ -156,7 +163,7 @@ def test_unstarted_run_has_no_done_phase() -> None:
 def test_status_json() -> None:
     hosts = run_in_stop_phase()
     claims = {"master-1": claim(75)}
-    status = status_json(hosts.plan, hosts.records, claims, status_summary(hosts, {}), HISTORY)
+    status = RunStatus(hosts.plan, hosts.records, claims, status_summary(hosts, {}), HISTORY).document()
     document = json.loads(status.model_dump_json())
     stop = next(phase for phase in document["phases"] if phase["phase"] == "stop")
     assert stop["state"] == "in doubt"

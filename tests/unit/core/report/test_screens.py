@@ -13,6 +13,9 @@ from orchestrator.adapters.screen.check_tables import print_findings
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result, print_status
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_status import RunStatus
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 from tests.support.screens import ManualClock, assert_golden, text_of
@@ -25,11 +28,11 @@ WIDTH = 80
 
 
 def show_plan(console: Console) -> None:
-    print_plan(console, PLAN, next_command=NEXT)
+    print_plan(console, PlanPreview(PLAN, next_command=NEXT))
 
 
 def show_brief(console: Console) -> None:
-    print_plan(console, PLAN, brief=True)
+    print_plan(console, PlanPreview(PLAN, brief=True))
 
 
 def show_check(console: Console) -> None:
@@ -40,11 +43,11 @@ def show_status(console: Console) -> None:
     hosts = sample_run.run_in_stop_phase()
     claims = {name: sample_run.claim(75) for name in hosts.plan.masters}
     summary = sample_run.status_summary(hosts, claims, Outage(0))
-    print_status(console, hosts.plan, hosts.records, claims, "prod-1.yml", summary)
+    print_status(console, RunStatus(hosts.plan, hosts.records, claims, summary, inventory="prod-1.yml"))
 
 
 def show_result(console: Console) -> None:
-    print_result(console, builders.plan(), sample_run.good_result(), 251.0, "prod-1.yml")
+    print_result(console, CompletedRun(builders.plan(), sample_run.good_result(), 251.0, inventory="prod-1.yml"))
 
 
 def show_live(console: Console) -> None:

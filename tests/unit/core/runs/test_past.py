@@ -9,7 +9,7 @@ import pytest
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.undo.rollback import check_rollback
-from orchestrator.core.report.runs import describe_outcome, kept_data_lines, run_rows, runs_json
+from orchestrator.core.report.runs import RunList, describe_outcome, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import parse_action_records
 from orchestrator.core.runs.past import ObservedRun, RunHistory, had_plan, past_runs, runs_finished_with
 from orchestrator.core.runs.timeline import to_unix_time
@@ -101,7 +101,7 @@ def test_rows_and_json() -> None:
         ("rollback", "orchestrator rollback -i prod.yml r1"),
         ("finish", "orchestrator finish -i prod.yml r1"),
     )
-    document = runs_json("prod-1", history, ["master-2"])
+    document = RunList("prod-1", history, ["master-2"]).document()
     assert (document.kind, document.silent, document.runs[0].can) == ("runs", ("master-2",), ("rollback", "finish"))
 
 

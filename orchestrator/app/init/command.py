@@ -1,0 +1,143 @@
+"""The `init` command: write an inventory from a master, an Ansible inventory, a kubeconfig or Terraform output."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, cast
+
+from orchestrator.adapters.config.drafts import read_ansible, with_absolute_paths
+from orchestrator.adapters.config.inventory_file import read_and_detect_format
+from orchestrator.adapters.objects.kubectl import Kubectl
+from orchestrator.adapters.templates import read_templates
+from orchestrator.app.init.from_master import ClusterDiscovery, discover_cluster, draft_to_inventory, read_topology
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.hosts.api_calls import ApiRequest
+from orchestrator.core.inventory.converters import draft_from_nodes, draft_from_terraform
+from orchestrator.core.inventory.document import faults_error
+from orchestrator.core.inventory.draft import (
+    Draft,
+    distinctive_name,
+    render_draft,
+    to_valid_name,
+)
+from orchestrator.core.inventory.file_kinds import HostFileKind
+from orchestrator.core.inventory.values import parse_login
+from orchestrator.core.report.init_result import InitResult
+from orchestrator.distros import DISTROS
+from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
+from orchestrator.errors import UnreachableError, UsageError, suggest_external
+
+
+@dataclass(frozen=True, slots=True)
+class InitRequest:
+    """Where to learn the hosts from: ``described``, another tool's file, or else ``master``, a login."""
+
+    out: Path
+    master: str | None = None
+    described: Path | None = None
+    name: str = ""
+    distribution: str = ""
+    key: Path | None = None
+    snapshot: SnapshotRequest | None = None
+
+    def __post_init__(self) -> None:
+        if self.out.exists():
+            raise UsageError(f"{self.out} already exists: choose another name with -o")
+        check_distribution(self.distribution)
+
+    @property
+    def key_path(self) -> str:
+        return str(self.key.expanduser().absolute()) if self.key else ""
+
+
+async def init(request: InitRequest, session: Session) -> InitResult:
+    if request.described:
+        draft, unknown = await draft_from_file(request.described, request.name)
+        found = ClusterDiscovery(draft, unknown=unknown)
+    elif request.master is None:
+        raise UsageError("name a master, or use --from with a file that lists the hosts")
+    elif request.distribution:
+        raise UsageError("--distribution needs --from: a master reports its own distribution")
+    else:
+        login = parse_login(request.master)
+        backup = await read_topology(request.snapshot, session) if request.snapshot else None
+        found = await discover_cluster(login, request.key_path, request.name, backup, session)
+    draft = apply_options(
+        found.draft, request.out, name=request.name, distribution=request.distribution, key=request.key_path
+    )
+    write_inventory(draft, request.out)
+    return InitResult(str(request.out), draft, found.unreachable, found.unknown)
+
+
+async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
+    """Draft an inventory from another tool's file. Return the draft, and hints about settings that the file lacks.
+
+    ``name`` is the cluster's name, and may be empty. If the file is a kubeconfig, the hosts are the Nodes that its API
+    server lists. Raises UsageError or UnreachableError.
+    """
+    text, document, kind = read_and_detect_format(path)
+    match kind:
+        case HostFileKind.ANSIBLE:
+            return read_ansible(path, text, name, use_ansible_inventory=True)
+        case HostFileKind.KUBECONFIG:
+            return await _draft_from_api(path, name), (
+                "the SSH user: set `user` under `defaults`, unless your ssh_config has it",
+            )
+        case HostFileKind.TERRAFORM:
+            draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION)
+            return with_absolute_paths(draft, path.parent), ()
+        case _ if document.data is None and document.faults:
+            raise faults_error(str(path), document.faults)
+        case _:
+            formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
+            raise UsageError(f"{path} names no hosts (expected {formats})", suggest_external("ls", "-l", str(path)))
+
+
+async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
+    with Kubectl(kubeconfig) as api:
+        (response,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
+        if not response.is_success:
+            raise UnreachableError(
+                f"the API server {api.server} does not list its Nodes: {response.status or 'no response'}"
+            )
+        nodes = response.body["items"]
+        distribution, guess = guess_from_labels(
+            label for node in nodes for label in node["metadata"].get("labels") or ()
+        )
+        return replace(draft_from_nodes(nodes, name or api.cluster, distribution), guess=guess)
+
+
+def check_distribution(name: str) -> None:
+    """Raise UsageError unless ``name`` is empty or names a known distribution."""
+    if name and name not in DISTROS:
+        raise UsageError(f"unknown distribution {name!r} (expected one of {', '.join(DISTROS)})")
+
+
+def apply_options(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
+    """Apply the command's options to a draft that will be written to ``path``. Empty options count as not given."""
+    if distribution:
+        draft = replace(draft, distribution=distribution, guess="")
+    return replace(
+        draft, cluster=to_valid_name(name) if name else distinctive_name(draft, path.stem), key=key or draft.key
+    )
+
+
+def write_inventory(draft: Draft, path: Path) -> None:
+    """Write a draft as an inventory file.
+
+    Raises UsageError if the draft is invalid, or if the file already exists or cannot be written.
+    """
+    draft_to_inventory(draft)
+    try:
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123
+            file.write(render_draft(draft, read_templates()))
+    except FileExistsError as error:
+        raise UsageError(f"{path} exists already: choose another name with -o") from error
+    except OSError as error:
+        raise UsageError(
+            f"cannot write {path}: {error.strerror}", suggest_external("ls", "-ld", str(path.parent))
+        ) from error

@@ -1,0 +1,127 @@
+"""The `snapshot ls` and `snapshot get` commands."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.screen.layout import print_pairs
+from orchestrator.adapters.screen.reporters import stderr_console
+from orchestrator.app.objects import reading
+from orchestrator.app.objects.encryption_keys import KeySource
+from orchestrator.app.objects.reading import SnapshotObject
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.report.objects import ObjectCounts, ObjectList, unknown_field_comments
+from orchestrator.core.report.output import Export
+from orchestrator.core.report.replay import replay_lines
+from orchestrator.core.text import one_per_line, pluralize, truncate_list
+from orchestrator.errors import RefusedError, UsageError, suggest_external
+from orchestrator.kubernetes.fields import encryption_key_name
+from orchestrator.kubernetes.store import ObjectStore, StoredObject
+
+OUTPUT_FORMATS = ("yaml", "json", "raw")
+
+
+@dataclass(frozen=True, slots=True)
+class ListRequest:
+    """Objects in a snapshot. ``what`` is `KIND` or `KIND/NAME`; an empty value matches everything."""
+
+    snapshot: SnapshotRequest
+    what: str
+    namespace: str
+
+
+@dataclass(frozen=True, slots=True)
+class GetRequest(ListRequest):
+    output_format: str = "yaml"
+    for_apply: bool = False
+    show_secrets: bool = False
+    encryption_config: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.output_format not in OUTPUT_FORMATS:
+            raise UsageError(f"unknown format {self.output_format!r} (expected one of {', '.join(OUTPUT_FORMATS)})")
+        if not (self.what or self.namespace):
+            next_step = suggest_external("orchestrator", "snapshot", "ls", self.snapshot.typed)
+            raise UsageError("name an object, a kind, or a namespace with -n", next_step)
+
+
+async def list_objects(request: ListRequest, session: Session) -> ObjectCounts | ObjectList:
+    store = await _open_store(request.snapshot, session)
+    with interruptible():
+        (query,) = reading.build_queries(store, request.what, [request.namespace])
+        if request.what:
+            return ObjectList(reading.find_objects(store, [query]))
+        return ObjectCounts(store.counts, query.namespace)
+
+
+async def get_objects(request: GetRequest, session: Session) -> Export:
+    keys = await KeySource.open(request.encryption_config, session)
+    store = await _open_store(request.snapshot, session)
+    with interruptible():
+        (query,) = reading.build_queries(store, request.what, [request.namespace], keys.known)
+        stored = reading.find_objects(store, [query])
+    if request.output_format == "raw":
+        return Export(_raw_value(stored, show_secrets=request.show_secrets))
+    if request.for_apply and not request.what:
+        stored = reading.with_namespace_object(store, stored, request.namespace)
+    if request.for_apply and not request.show_secrets:
+        stored = _without_secrets(stored, session)
+    if any(encryption_key_name(entry.value) for entry in stored):
+        await keys.fetch()
+    with interruptible():
+        objects = reading.decode_objects(stored, keys.known, secrets=request.show_secrets)
+        if request.for_apply:
+            objects = reading.prepare_for_apply(objects, is_named=bool(query.name))
+        return _export(list(objects), request.output_format, session)
+
+
+async def _open_store(request: SnapshotRequest, session: Session) -> ObjectStore:
+    source = await load_snapshot(request, session)
+    show_replay(source, session)
+    with interruptible():
+        return reading.open_object_store(source.path, session.reporter)
+
+
+def show_replay(snapshot: ReadableSnapshot, session: Session) -> None:
+    """Show on standard error how a snapshot was replayed, if it was."""
+    if snapshot.replay:
+        with session.reporter.suspended():
+            print_pairs(stderr_console(), replay_lines(snapshot.replay))
+
+
+def _raw_value(stored: list[StoredObject], *, show_secrets: bool) -> bytes:
+    if not show_secrets and any(entry.key.resource == "secrets" for entry in stored):
+        raise UsageError("this is a Secret: add --show-secrets")
+    if len(stored) != 1:
+        raise UsageError(f"{len(stored)} objects match: with `-o raw`, name one")
+    return stored[0].value
+
+
+def _without_secrets(stored: list[StoredObject], session: Session) -> list[StoredObject]:
+    others = [entry for entry in stored if entry.key.resource != "secrets"]
+    if secret_count := len(stored) - len(others):
+        session.warn(f"{pluralize(secret_count, 'Secret')} left out: add --show-secrets")
+    return others
+
+
+def _export(objects: list[SnapshotObject], output_format: str, session: Session) -> Export:
+    readable = [entry for entry in objects if not entry.fault]
+    if output_format == "yaml":
+        text = "---\n".join(unknown_field_comments(entry.unknown) + write_yaml(entry.value) for entry in readable)
+    else:
+        values = [entry.value for entry in readable]
+        document: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
+        text = json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+    for entry in readable:
+        if paths := ", ".join(field.path for field in entry.unknown):
+            name = f"{entry.key.resource} {entry.key.full_name}"
+            session.warn(f"{name}: unknown fields appear only as YAML comments: {paths}")
+    faults = [f"{entry.key.resource} {entry.key.full_name}: {entry.fault}" for entry in objects if entry.fault]
+    message = one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults))
+    return Export(text, RefusedError(message) if faults else None)

@@ -1,0 +1,119 @@
+"""What one command holds while it runs: its progress display, its connections and its temporary files."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from types import TracebackType
+
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter
+from orchestrator.adapters.stores.spool import Spool, private_spool
+from orchestrator.app.session.cluster import Cluster, open_cluster
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.text import printable
+from orchestrator.errors import NextStep, NotConfirmedError
+from orchestrator.formats import DEFAULT_INVENTORY
+from orchestrator.ports import Reporter
+
+
+@dataclass
+class Session:
+    """An asynchronous context that connects to the hosts when they are first needed, and cleans up at its end.
+
+    Attributes:
+        inventory_path: None if the operator has named none. The default file is then read if a host is needed.
+        declared: The inventory, if it does not come from that file.
+        without: Hosts that are permanently lost. They must be in the inventory.
+        gone: Lost etcd members that have no host in the inventory.
+        late: Masters that a resumed restore skips for now.
+        confirm: The cluster's name, if the operator has confirmed in advance.
+        destroyed: The hosts of ``without`` whose old disk the operator has confirmed to be gone.
+        workers_later: Whether to postpone connecting to the workers.
+        needs_hosts: False for a command that connects only if its snapshot, WAL or keys are on a host.
+        cleanup: Ends with the session.
+        connected: The cluster, once ``cluster`` has connected to it.
+    """
+
+    inventory_path: Path | None = None
+    declared: Inventory | None = None
+    host_timeout: str = ""
+    quiet: bool = False
+    verbose: int = 0
+    without: Collection[str] | None = None
+    gone: Collection[str] | None = None
+    late: Collection[str] | None = None
+    confirm: str | None = None
+    destroyed: Collection[str] | None = None
+    workers_later: bool = False
+    needs_hosts: bool = True
+    reporter: Reporter = field(default_factory=QuietReporter)
+    cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
+    connected: Cluster | None = None
+
+    @classmethod
+    def for_files(cls, inventory_path: Path | None, *, quiet: bool, host_timeout: str = "") -> Session:
+        """Return the session of a command that reads files, which may be on a master."""
+        return cls(inventory_path, host_timeout=host_timeout, quiet=quiet, workers_later=True, needs_hosts=False)
+
+    @classmethod
+    def on(cls, cluster: Cluster) -> Session:
+        """Return a session that borrows the cluster's connections and display. End it with ``cleanup.aclose``."""
+        return cls(declared=cluster.inventory, reporter=cluster.reporter, connected=cluster)
+
+    async def __aenter__(self) -> Session:
+        self.reporter = display = make_reporter(quiet=self.quiet)
+        self.cleanup.enter_context(display)
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await self.cleanup.__aexit__(kind, error, traceback)
+
+    @property
+    def has_inventory(self) -> bool:
+        return bool(self.declared or self.inventory_path)
+
+    @cached_property
+    def inventory(self) -> Inventory:
+        """The inventory as it is declared, without the facts from the hosts. Raises UsageError or NotConfirmedError."""
+        inventory = self.declared or load_inventory(self.inventory_path or Path(DEFAULT_INVENTORY), self.reporter.note)
+        inventory = inventory.leave_out(self.without or ()).without_members(self.gone or ())
+        refuse_wrong_name(inventory.cluster, self.confirm)
+        return inventory
+
+    async def cluster(self) -> Cluster:
+        if self.connected is None:
+            self.connected = await self.cleanup.enter_async_context(
+                open_cluster(
+                    self.inventory,
+                    self.reporter,
+                    host_timeout=self.host_timeout,
+                    workers_later=self.workers_later,
+                    late=self.late or (),
+                    inventory_path=str(self.inventory_path or ""),
+                )
+            )
+        return self.connected
+
+    def new_spool(self) -> Spool:
+        return self.cleanup.enter_context(private_spool())
+
+    def shell_line(self, step: NextStep) -> str:
+        """Return a suggested command as the operator should type it."""
+        return step.to_shell(str(self.inventory_path or ""), sys.argv[1:])
+
+    def warn(self, text: str) -> None:
+        """Print a warning that `--quiet` does not hide."""
+        with self.reporter.suspended():
+            print(f"warning: {printable(text)}", file=sys.stderr, flush=True)
+
+
+def refuse_wrong_name(name: str, confirm: str | None) -> None:
+    if confirm not in (None, name):
+        raise NotConfirmedError(f"not confirmed: the cluster is {name}, not {confirm!r}")

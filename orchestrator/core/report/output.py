@@ -1,0 +1,38 @@
+"""What a command returns: one result, from which both its text and its JSON are made."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass
+
+from orchestrator.errors import OrchestratorError
+from orchestrator.frozen import Document
+
+Lines = tuple[tuple[str, str], ...]
+"""Pairs of a label and a text."""
+
+
+class Result(ABC):
+    @abstractmethod
+    def document(self) -> Document:
+        """Return what `--json` prints."""
+
+    @property
+    def error(self) -> OrchestratorError | None:
+        """The error with which the command ends after it has printed this result."""
+        return None
+
+
+class Summary(Result):
+    """A result whose text needs no layout of its own."""
+
+    @abstractmethod
+    def lines(self) -> Lines: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Export:
+    """Objects for another program to read, and the error that follows them if some are missing."""
+
+    content: str | bytes
+    error: OrchestratorError | None = None
