@@ -55,7 +55,7 @@ $(PUBLISH_READY): $(VENV_READY)
 check: $(VENV_READY)
 	@$(MAKE) --no-print-directory --jobs=2 lint types unit
 
-# The integration tests spend much of their time waiting, while the simulator is CPU-bound.
+# The integration tests spend much of their time waiting, while the simulator and shellcheck are CPU-bound.
 test: check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
 
@@ -74,7 +74,7 @@ shellcheck: programs
 	.venv/bin/python -m tools.shellcheck
 
 sim: $(VENV_READY)
-	$(PYTEST) -n 2 --dist worksteal tests/sim
+	$(PYTEST) -n 2 --dist worksteal -m 'not full' tests/sim
 
 programs: $(VENV_READY)
 	@.venv/bin/python -m tools.programs
@@ -105,7 +105,7 @@ e2e-wheel: programs
 	@sh tests/e2e/wheel.sh "$(WHEEL)"
 
 e2e-loopback: programs
-	$(PYTEST) -n 2 --dist loadfile $(SLOWEST) -m e2e tests/integration
+	$(PYTEST) -n 2 --dist loadfile $(SLOWEST) -m 'e2e and not full' tests/integration
 	$(PYTEST) $(SLOWEST) -m 'not full' tests/e2e/loopback
 
 e2e-kublr e2e-kubeadm: $(VENV_READY)
@@ -119,7 +119,8 @@ e2e-full:
 
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.
 full-loopback: $(PUBLISH_READY) programs
-	$(PYTEST) -n 2 --dist loadfile $(SLOWEST) -m full --ignore tests/integration/demo tests/integration tests/e2e/loopback
+	$(PYTEST) -n 3 --dist loadfile $(SLOWEST) -m full --ignore tests/integration/demo \
+		tests/sim tests/integration tests/e2e/loopback
 	$(PYTEST) -n 2 $(SLOWEST) tests/integration/demo
 	$(PYTEST) $(SLOWEST) tests/e2e/test_*.py
 
