@@ -15,6 +15,7 @@ from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import (  # noqa: F401 - they define documents
+    backup_documents,
     changes,
     fleet,
     objects,

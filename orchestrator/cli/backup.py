@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.snapshot_tables import print_backups
+from orchestrator.adapters.screen.backup_tables import print_backups
 from orchestrator.adapters.stores.codec import make_codec_options
 from orchestrator.app.backups.take import BackupRequest, take_backup
 from orchestrator.app.session.session import Session

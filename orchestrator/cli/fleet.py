@@ -9,7 +9,7 @@ from typing import Annotated, cast
 import typer
 
 from orchestrator.adapters.config.fleet_file import load_fleet
-from orchestrator.adapters.screen.snapshot_tables import print_fleet
+from orchestrator.adapters.screen.backup_tables import print_fleet
 from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
 from orchestrator.app.session.session import Session
 from orchestrator.cli import options

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module
@@ -93,6 +94,17 @@ _MAX_SUMMARY_LENGTH = 200
 """The length limit for a command's summary. It is so high that Typer wraps a long summary instead of truncating it."""
 
 
+def _import_commands(module: str) -> typer.Typer:
+    """Import a module of commands. Collecting garbage among all its new classes would take a fifth of the time."""
+    gc.disable()
+    try:
+        commands: typer.Typer = import_module(f"orchestrator.cli.{module}").commands
+    finally:
+        gc.freeze()
+        gc.enable()
+    return commands
+
+
 class CommandGroup(TyperGroup):
     """A group that never truncates a command's summary, and never suggests a command that changes a cluster."""
 
@@ -133,7 +145,7 @@ class LazyGroup(CommandGroup):
         for module, names in MODULES.items():
             if cmd_name in names and cmd_name not in self.commands:
                 parent = typer.Typer(add_completion=False, rich_markup_mode=None, suggest_commands=False)
-                parent.add_typer(import_module(f"orchestrator.cli.{module}").commands)
+                parent.add_typer(_import_commands(module))
                 group: Any = typer.main.get_command(parent)
                 self.commands.update(group.commands)
         return super().get_command(ctx, cmd_name)

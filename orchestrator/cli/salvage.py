@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.snapshot_tables import print_put_back
+from orchestrator.adapters.screen.backup_tables import print_put_back
 from orchestrator.app.backups import salvage as salvaging
 from orchestrator.app.replay.snapshot import Confirmation
 from orchestrator.app.restore import put_back as putting_back

@@ -7,9 +7,9 @@ from typing import Annotated
 
 import typer
 
+from orchestrator.adapters.screen.backup_tables import print_schedule_change
 from orchestrator.adapters.screen.layout import print_lines
 from orchestrator.adapters.screen.reporters import stdout_console
-from orchestrator.adapters.screen.snapshot_tables import print_schedule_change
 from orchestrator.adapters.stores.age import read_public_keys
 from orchestrator.app.backups import schedules
 from orchestrator.app.session.session import Session

@@ -1,4 +1,4 @@
-"""Prints the results of the commands that read snapshots, backups and the WAL."""
+"""Prints the results of the commands that read snapshots and the WAL."""
 
 from __future__ import annotations
 
@@ -11,12 +11,10 @@ from rich.text import Text
 from orchestrator.adapters.screen.layout import (
     print_heading,
     print_labelled,
-    print_lines,
     print_pairs,
     print_preformatted,
     print_rows,
 )
-from orchestrator.core.backups.host_changes import file_state_rows
 from orchestrator.core.backups.inspection import (
     Inspection,
     etcd_lines,
@@ -24,9 +22,7 @@ from orchestrator.core.backups.inspection import (
     resource_rows,
     verification_lines,
 )
-from orchestrator.core.report.backups import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.changes import ChangesDocument, change_rows, change_summary_lines
-from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
 from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, VerifiedFile, change_lines
 from orchestrator.core.text import printable
 
@@ -65,26 +61,3 @@ def print_changes(console: Console, document: ChangesDocument) -> None:
         print_rows(console, change_rows(document))
         console.print()
     print_pairs(console, change_summary_lines(document))
-
-
-def print_backups(console: Console, listing: BackupList) -> None:
-    print_rows(console, backup_rows(listing.backups, listing.coverages) or (("no backups here",),))
-    if listing.coverages:
-        print_lines(console, wal_lines(listing.coverages))
-
-
-def print_schedule_change(console: Console, change: ScheduleChange) -> None:
-    print_lines(console, change.diffs)
-    if not change.plan:
-        print_lines(console, ("nothing to change: the schedule is already in place",))
-
-
-def print_put_back(console: Console, planned: PutBackPlan) -> None:
-    print_rows(console, file_state_rows(planned.states, planned.not_in_archive))
-    if not planned.plan:
-        print_lines(console, ("nothing to write: every path is as in the archive",))
-
-
-def print_fleet(console: Console, result: FleetResult) -> None:
-    print_rows(console, fleet_rows(result.clusters))
-    print_lines(console, (fleet_footer(result.clusters),))

@@ -21,13 +21,13 @@ from orchestrator.app.restore.put_back import plan_put_back
 from orchestrator.app.runs import execute
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, parse_destination
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.plan import Plan
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import KUBLR
 from orchestrator.errors import HaltedError, RefusedError, UsageError
@@ -158,7 +158,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         with pytest.raises(HaltedError, match=r"commit\.files/master-2: failed"):
             await execute.run_plan(cluster, planned.plan)
         (tmp_path / "master-2/etc").unlink()
-        await execute.resume(cluster, None, confirm=_fail_on_confirm)
+        await execute.resume(execute.ResumeRequest(), Session.on(cluster))  # nobody confirms
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
@@ -179,10 +179,6 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
         with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
             await undo.plan_undo(cluster, "rollback", planned.plan.run)
     assert key.read_text() == "SECRET of all"
-
-
-async def _fail_on_confirm(plan: Plan) -> None:
-    raise AssertionError("this laptop knows the plan")
 
 
 async def test_foreign_or_invalid_archive_is_refused(declared: Inventory, archive: str, tmp_path: Path) -> None:

@@ -46,14 +46,13 @@ def _files(tmp_path, monkeypatch, sshd):
     _, recipient = make_age_key(tmp_path / "key")
     file = {"size_bytes": len(SNAPSHOT), "sha256": hashlib.sha256(SNAPSHOT).hexdigest()}
     metadata = json.loads((Path(__file__).parents[2] / "releases/0.2.0/scheduled-backup.json").read_text())
-    metadata |= {"cluster": "prod-1", "taken_at_utc": "2026-01-02T03:04:05Z", "file": metadata["file"] | file}
+    metadata |= {"cluster": "prod-1", "taken_at_utc": "2026-01-02T03:04:05Z", "snapshot": file}
     master = {"address": "127.0.0.1", "port": sshd.port, "user": login_name(), "key": str(sshd.key), "config": "none"}
     master |= {"known_hosts": [str(sshd.known_hosts)], "paths": {"state": str(tmp_path)}}
     inventory = {"format": 1, "cluster": "prod-1", "distribution": "kublr", "masters": {"hosts": {"master-1": master}}}
     for name, content in {
         "a.db": SNAPSHOT,
         "a.db.gz": gzip.compress(SNAPSHOT),
-        "a.db.gz.age": encrypt_bytes(gzip.compress(SNAPSHOT), read_recipients([recipient])),
         f"backups/{BACKUP}.db": SNAPSHOT,
         f"backups/{BACKUP}.json": json.dumps(metadata).encode(),
         "backup-prod-1.sh": f"state='{tmp_path}' folder='{tmp_path}/backups'".encode(),
@@ -64,6 +63,7 @@ def _files(tmp_path, monkeypatch, sshd):
     }.items():
         Path(name).parent.mkdir(parents=True, exist_ok=True)
         Path(name).write_bytes(content)
+    encrypt_bytes(gzip.compress(SNAPSHOT), Path("a.db.gz.age"), read_recipients([recipient]))
     Path("kubespray/member/snap").mkdir(parents=True)
     write_snapshot(Path("kubespray/member/snap/db"), {b"meta": ()}, 4096, 3)
 
