@@ -13,7 +13,6 @@ import json
 import math
 import shutil
 import subprocess
-import tempfile
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -21,7 +20,7 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
 
-from orchestrator.adapters.local_socket import UnixHttpConnection
+from orchestrator.adapters.local_socket import UnixHttpConnection, make_socket_directory
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, read_api_response
 from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
@@ -63,7 +62,7 @@ class Kubectl:
             raise UsageError(f"kubectl cannot use {kubeconfig}: {reason}") from error
 
     def __enter__(self) -> Self:
-        self._directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
+        self._directory = make_socket_directory()
         argv = [*self._argv, "proxy", f"--unix-socket={self._socket_path}", "--reject-paths=^$"]
         # A Rancher URL selects the cluster by its path. Without the path, requests would go to Rancher's own cluster.
         if urlsplit(self.server).path.strip("/"):

@@ -14,7 +14,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -22,7 +21,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from orchestrator.adapters.local_socket import UnixHttpConnection
+from orchestrator.adapters.local_socket import UnixHttpConnection, make_socket_directory
 from orchestrator.core.rehearsal.api import ETCD_CLIENT_URL
 from orchestrator.errors import UsageError
 
@@ -128,7 +127,7 @@ class TemporaryEtcd:
     """
 
     def __init__(self, binaries: EtcdBinaries, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
-        self.directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))  # a socket's path must be short
+        self.directory = make_socket_directory()
         skip_hash_check = "false" if is_hashed else "true"
         arguments = (self.directory, binaries.tool, snapshot.absolute(), data_directory, skip_hash_check, binaries.etcd)
         argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, arguments)]

@@ -72,9 +72,11 @@ def test_restore_tool_error_is_quoted(path: Path, tmp_path: Path) -> None:
     assert leftover_files(home) == []
 
 
-def test_etcd_ignores_environment_settings(path: Path, tmp_path: Path) -> None:
+def test_etcd_settings_and_a_tmpdir_too_long_for_a_socket_do_no_harm(path: Path, tmp_path: Path) -> None:
     settings = {"ETCD_CONFIG_FILE": str(tmp_path / "real.yml"), "ETCD_NAME": "real"}
-    result = subprocess.run(argv(path), env=environment(tmp_path) | settings, capture_output=True, check=False)
+    result = subprocess.run(
+        argv(path), env=environment(tmp_path / ("long" * 30)) | settings, capture_output=True, check=False
+    )
     assert result.returncode == 0, result.stderr
 
 
