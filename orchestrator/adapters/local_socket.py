@@ -5,10 +5,12 @@ from __future__ import annotations
 import http.client
 import socket
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-_LONGEST_PARENT_BYTES = 64
-"""A socket's whole path must fit into 104 bytes on macOS, and 108 on Linux."""
+_LONGEST_PATH_BYTES = 100
+"""A socket's path must fit into 104 bytes on macOS, and 108 on Linux."""
 
 
 class UnixHttpConnection(http.client.HTTPConnection):
@@ -19,13 +21,19 @@ class UnixHttpConnection(http.client.HTTPConnection):
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)
-        self.sock.connect(str(self._path))
+        with short_socket_path(self._path) as path:
+            self.sock.connect(str(path))
 
 
-def make_socket_directory() -> Path:
-    """Create a private directory for Unix sockets: in TMPDIR, or in /tmp if that path is too long for a socket."""
-    is_short = len(tempfile.gettempdirb()) <= _LONGEST_PARENT_BYTES
-    return Path(tempfile.mkdtemp(prefix="orchestrator-", dir=None if is_short else "/tmp"))  # noqa: S108
+@contextmanager
+def short_socket_path(path: Path) -> Iterator[Path]:
+    """Yield the path, or, if it is too long for a socket, one that leads through a temporary link to its directory."""
+    if len(bytes(path)) <= _LONGEST_PATH_BYTES:
+        yield path
+        return
+    with tempfile.TemporaryDirectory(prefix="orchestrator-", dir="/tmp") as directory:
+        Path(directory, "link").symlink_to(path.parent)
+        yield Path(directory, "link", path.name)
 
 
 def free_port() -> int:

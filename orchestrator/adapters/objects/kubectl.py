@@ -13,14 +13,15 @@ import json
 import math
 import shutil
 import subprocess
+import tempfile
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
 
-from orchestrator.adapters.local_socket import UnixHttpConnection, make_socket_directory
+from orchestrator.adapters.local_socket import UnixHttpConnection, short_socket_path
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, read_api_response
 from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
@@ -62,8 +63,10 @@ class Kubectl:
             raise UsageError(f"kubectl cannot use {kubeconfig}: {reason}") from error
 
     def __enter__(self) -> Self:
-        self._directory = make_socket_directory()
-        argv = [*self._argv, "proxy", f"--unix-socket={self._socket_path}", "--reject-paths=^$"]
+        self._directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
+        self._cleanup = ExitStack()
+        socket_path = self._cleanup.enter_context(short_socket_path(self._socket_path))
+        argv = [*self._argv, "proxy", f"--unix-socket={socket_path}", "--reject-paths=^$"]
         # A Rancher URL selects the cluster by its path. Without the path, requests would go to Rancher's own cluster.
         if urlsplit(self.server).path.strip("/"):
             argv.append("--append-server-path")
@@ -76,6 +79,7 @@ class Kubectl:
         assert self._process.stdin is not None
         self._process.stdin.close()
         self._process.wait(CONNECT_S)
+        self._cleanup.close()
         shutil.rmtree(self._directory)
 
     @property

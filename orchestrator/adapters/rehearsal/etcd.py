@@ -14,6 +14,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -21,7 +22,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from orchestrator.adapters.local_socket import UnixHttpConnection, make_socket_directory
+from orchestrator.adapters.local_socket import UnixHttpConnection
 from orchestrator.core.rehearsal.api import ETCD_CLIENT_URL
 from orchestrator.errors import UsageError
 
@@ -127,7 +128,7 @@ class TemporaryEtcd:
     """
 
     def __init__(self, binaries: EtcdBinaries, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
-        self.directory = make_socket_directory()
+        self.directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
         skip_hash_check = "false" if is_hashed else "true"
         arguments = (self.directory, binaries.tool, snapshot.absolute(), data_directory, skip_hash_check, binaries.etcd)
         argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, arguments)]
