@@ -132,6 +132,15 @@ def provide_etcd(*, needs_etcdutl: bool = True) -> Path:
     raise _not_available("etcd", reasons, remedy)
 
 
+def provide_helm() -> Path:
+    """Return Helm, which Debian lacks. Raises MissingProgramError."""
+    prefix = CACHE / "conda/helm"
+    with _locked("conda"):
+        if not (helm := find("helm") or prefix / "bin/helm").exists():
+            _create_conda_environment(prefix, ["kubernetes-helm"])
+    return helm
+
+
 def etcd_version(directory: Path) -> str:
     """Return the version of the etcd in this directory, such as "3.5.16"."""
     for version in DEBIAN_SUITES:

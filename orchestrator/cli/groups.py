@@ -53,8 +53,8 @@ SUMMARIES = {
         "put-back": "Restore the masters' certificates and keys from an archive.",
     },
     "Recover objects": {
-        "changes": "List what was created, updated and deleted, from etcd's WAL.",
-        "recover": "Recover deleted objects, from a snapshot or from etcd's history.",
+        "changes": "Show what was done to the cluster, from etcd's WAL.",
+        "recover": "Recover deleted objects, or undo an action.",
     },
     "Backups and snapshots": {
         "backup": "Take a snapshot, verify it, and store it elsewhere.",

@@ -10,9 +10,9 @@ from typing import Annotated
 import typer
 
 from orchestrator.adapters.screen.snapshot_tables import print_changes
+from orchestrator.app.objects.changes import ChangesRequest, LogRequest, UndoRequest, find_changes
 from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
 from orchestrator.app.objects.recovery_source import RecoveryRequest
-from orchestrator.app.replay.changes import ChangesRequest, find_changes
 from orchestrator.app.replay.without_backup import HistoryRequest
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, parse_at
@@ -22,6 +22,7 @@ from orchestrator.cli.exit import export, run_command, show
 from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.point import deletion_points
+from orchestrator.core.replay.undo import parse_range
 from orchestrator.core.text import parse_seconds
 from orchestrator.errors import UsageError
 from orchestrator.formats import DEFAULT_INVENTORY
@@ -70,22 +71,33 @@ def changes(
     ] = "",
     deleted: Annotated[bool, typer.Option("--deleted", help="Only deletions.")] = False,
     since: Annotated[str, typer.Option("--since", metavar="PERIOD", help="Only the last 90m, 2h or 1d.")] = "",
+    every_write: Annotated[bool, typer.Option("--all", help="List every write, also those of controllers.")] = False,
+    diff: Annotated[bool, typer.Option("--diff", help="Show each change as a diff of the object's YAML.")] = False,
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
+    snapshot: Annotated[
+        str | None, typer.Option("--snapshot", metavar="LOCATION", help="Backup with values from before the WAL.")
+    ] = None,
+    encryption_config: options.EncryptionConfig = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """List what was created, updated and deleted, from etcd's WAL.
+    """Show what was done to the cluster, from etcd's WAL.
 
-    Says how far back the WAL reaches, and prints the command that undoes a deletion. Changes nothing.
+    Groups the writes into actions, each with its author and the command that undoes it. For recent changes, it may
+    take a temporary snapshot on a master to read the earlier values.
 
-    Example: orchestrator changes -i cluster.yml --deleted --since 2h
+    Example: orchestrator changes -i cluster.yml --since 2h
     """
-    resource, _, name = what.partition("/")
-    wanted = ChangeFilter(resource, name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
-    request = ChangesRequest(wanted, wal or (), identity)
+    if every_write and diff:
+        raise UsageError("--all lists writes without their content: omit it, or omit --diff")
+    kinds, _, name = what.partition("/")
+    wanted = ChangeFilter((), name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
+    source = LogRequest(wal or (), identity, SnapshotRequest.parse(snapshot, identity) if snapshot else None)
+    request = ChangesRequest(source, wanted, kinds, encryption_config, every_write, diff, show_secrets)
     session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(find_changes, request, session), session, as_json, print_changes)
 
@@ -97,6 +109,9 @@ def recover(
         list[str] | None, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME...; default: the whole namespace.")
     ] = None,
     snapshot: options.SnapshotOption = None,
+    undo: Annotated[
+        str, typer.Option("--undo", metavar="FIRST-LAST", help="Undo the action with these revisions; see `changes`.")
+    ] = "",
     at: options.At = "",
     wal: options.Wal = None,
     namespace: Annotated[
@@ -126,7 +141,7 @@ def recover(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Recover deleted objects, from a snapshot or from etcd's history.
+    """Recover deleted objects, or undo an action.
 
     The cluster keeps running, and its API server recreates the objects. The command first shows what it would create,
     and overwrites existing objects only with --replace. Without --snapshot, it looks for the deleted values in the
@@ -136,12 +151,17 @@ def recover(
     """
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
-    if not (targets or namespaces or labels):
-        raise UsageError("name an object, a kind, a namespace with -n, or labels with -l")
+    if not (targets or namespaces or labels or undo):
+        raise UsageError("name an object, a kind, a namespace with -n, labels with -l, or an action with --undo")
+    if undo and (at or out):
+        raise UsageError("--undo cannot be combined with --at or -o")
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         raise UsageError("-o accepts only yaml, and cannot be combined with --json or --replace")
-    source: SnapshotRequest | HistoryRequest
-    if snapshot:
+    source: SnapshotRequest | HistoryRequest | UndoRequest
+    if undo:
+        backup = SnapshotRequest.parse(snapshot, identity) if snapshot else None
+        source = UndoRequest(wal or (), identity, backup, revisions=parse_range(undo))
+    elif snapshot:
         source = SnapshotRequest.parse(snapshot, identity, at, wal, namespaces=namespaces, overrides=override)
     else:
         points = [parse_at(at, namespaces)] if at else deletion_points(targets, namespaces)

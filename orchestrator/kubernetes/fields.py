@@ -10,7 +10,7 @@ Malformed bytes raise ``ObjectError``.
 
 import json
 from base64 import b64encode
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import cbor2
@@ -180,6 +180,14 @@ def _nested(message: memoryview, number: int) -> memoryview:
 
 
 _DELETION_TIMESTAMP, _GRACE_PERIOD = Field(9, "deletionTimestamp"), Field(10, "deletionGracePeriodSeconds")
+
+
+Decrypt = Callable[[bytes, bytes], bytes]
+"""A function of a stored value and its etcd key. It returns the plaintext, or the value itself if it has no key."""
+
+
+def without_keys(value: bytes, _etcd_key: bytes) -> bytes:
+    return value
 
 
 def is_being_deleted(value: bytes) -> bool:

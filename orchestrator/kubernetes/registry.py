@@ -202,3 +202,16 @@ def api_resource(resource: str) -> str:
         return f"{group}/{name}"
     name = _STORED_AS.get(name, name)
     return f"{_GROUPS[name]}/{name}" if name in _GROUPS else ""
+
+
+_RARELY_SERVED = ("compositepodgroups", "evictionrequests", "podgroups", "resourceclasses", "workloads")
+"""Alpha resources whose names popular custom resources use too, such as Kueue's `workloads`."""
+BUILT_IN_RESOURCES = frozenset(
+    (
+        *(_GROUPS.keys() - {*_STORED_AS.values(), *_RARELY_SERVED}),
+        *_STORED_AS,
+        "apiservices.apiregistration.k8s.io",
+        "customresourcedefinitions.apiextensions.k8s.io",
+    )
+)
+"""The resources that every cluster has, named as in an ``ObjectKey``."""

@@ -7,7 +7,7 @@ from orchestrator.core.replay.inference import WriteInference
 from orchestrator.core.replay.point import AtEnd, BeforeDeletion
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import locate, snapshot_buckets
-from orchestrator.core.report.changes import change_rows, change_summary_lines, changes_document
+from orchestrator.core.report.changes import change_rows, changes_document, reach_lines
 from orchestrator.errors import OrchestratorError
 from tests.support.wal import (
     BASE_INDEX,
@@ -49,4 +49,4 @@ def use_segment(segment):
     log = inference.finish()
     document = changes_document(list_changes(log.writes(), b"/registry/", ChangeFilter()), log, (), (), ())
     change_rows(document)
-    change_summary_lines(document)
+    reach_lines(document)

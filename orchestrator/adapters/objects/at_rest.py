@@ -82,6 +82,13 @@ class EncryptionKeys:
             reason += "; pass the configuration from the time of the snapshot with --encryption-config"
         raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {reason}")
 
+    def try_decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
+        """Return the plaintext, or else the value as it is stored."""
+        try:
+            return self.decrypt(value, etcd_key)
+        except ObjectError:
+            return value
+
 
 NO_KEYS = EncryptionKeys()
 

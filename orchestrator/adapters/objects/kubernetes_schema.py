@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+from functools import cache
 from pathlib import Path
 
 from orchestrator.kubernetes.schema import Schema
@@ -13,6 +14,7 @@ from orchestrator.kubernetes.schema import Schema
 SCHEMA_PATH = Path(__file__).with_name("kubernetes_schema.json")
 
 
+@cache
 def read_schema() -> Schema:
     table = json.loads(SCHEMA_PATH.read_bytes())
     return Schema(table["kinds"], table["structs"])

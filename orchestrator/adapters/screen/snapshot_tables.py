@@ -22,7 +22,8 @@ from orchestrator.core.backups.inspection import (
     resource_rows,
     verification_lines,
 )
-from orchestrator.core.report.changes import ChangesDocument, change_rows, change_summary_lines
+from orchestrator.core.report.actions import action_lines
+from orchestrator.core.report.changes import ChangesResult, change_rows
 from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, VerifiedFile, change_lines
 from orchestrator.core.text import printable
 
@@ -56,8 +57,11 @@ def print_diff(console: Console, diff: SnapshotDiff) -> None:
     print_preformatted(console, change_lines(diff.rows, diff.changed))
 
 
-def print_changes(console: Console, document: ChangesDocument) -> None:
-    if document.changes:
-        print_rows(console, change_rows(document))
+def print_changes(console: Console, result: ChangesResult) -> None:
+    """Print the newest action last, next to the prompt."""
+    if result.lists_writes and result.changes.changes:
+        print_rows(console, change_rows(result.changes))
         console.print()
-    print_pairs(console, change_summary_lines(document))
+    print_pairs(console, result.lines())
+    for action in () if result.lists_writes else result.changes.actions:
+        print_preformatted(console, ("", *action_lines(action)))

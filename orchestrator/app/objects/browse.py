@@ -10,8 +10,8 @@ from orchestrator.adapters.config.yaml import write_yaml
 from orchestrator.adapters.screen.layout import print_pairs
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.objects import reading
-from orchestrator.app.objects.encryption_keys import KeySource
 from orchestrator.app.objects.reading import SnapshotObject
+from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
@@ -54,18 +54,18 @@ class GetRequest(ListRequest):
 async def list_objects(request: ListRequest, session: Session) -> ObjectCounts | ObjectList:
     store = await _open_store(request.snapshot, session)
     with interruptible():
-        (query,) = reading.build_queries(store, request.what, [request.namespace])
+        queries = reading.build_queries(store, request.what, [request.namespace])
         if request.what:
-            return ObjectList(reading.find_objects(store, [query]))
-        return ObjectCounts(store.counts, query.namespace)
+            return ObjectList(reading.find_objects(store, queries))
+        return ObjectCounts(store.counts, request.namespace)
 
 
 async def get_objects(request: GetRequest, session: Session) -> Export:
     keys = await KeySource.open(request.encryption_config, session)
     store = await _open_store(request.snapshot, session)
     with interruptible():
-        (query,) = reading.build_queries(store, request.what, [request.namespace], keys.known)
-        stored = reading.find_objects(store, [query])
+        queries = reading.build_queries(store, request.what, [request.namespace], keys.known)
+        stored = reading.find_objects(store, queries)
     if request.output_format == "raw":
         return Export(_raw_value(stored, show_secrets=request.show_secrets))
     if request.for_apply and not request.what:
@@ -77,7 +77,7 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
     with interruptible():
         objects = reading.decode_objects(stored, keys.known, secrets=request.show_secrets)
         if request.for_apply:
-            objects = reading.prepare_for_apply(objects, is_named=bool(query.name))
+            objects = reading.prepare_for_apply(objects, is_named=bool(queries[0].name))
         return _export(list(objects), request.output_format, session)
 
 

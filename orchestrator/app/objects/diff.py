@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
-from orchestrator.app.objects.encryption_keys import KeySource
 from orchestrator.app.objects.reading import Json, SnapshotObject, decode_objects, open_object_store
+from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot

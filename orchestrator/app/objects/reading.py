@@ -13,7 +13,7 @@ from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import index_keys, open_snapshot
 from orchestrator.app.session.local_snapshot import reading_progress
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, creation_sort_key
-from orchestrator.core.objects.resource_names import resolve_custom_resource, resolve_resource
+from orchestrator.core.objects.resource_names import resolve_kinds
 from orchestrator.core.objects.sanitize import MASKED_VALUE, manifest_for_apply, mask_secret
 from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.core.text import pluralize, with_advice
@@ -80,30 +80,28 @@ def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -
 def build_queries(
     store: ObjectStore, text: str, namespaces: Sequence[str], keys: EncryptionKeys = NO_KEYS
 ) -> list[ObjectQuery]:
-    """Turn `RESOURCE[/NAME]` into one query for each namespace.
+    """Turn `RESOURCE[/NAME]` into one query for each resource and namespace.
 
-    Raises UsageError if the snapshot has no such resource or namespace.
+    Raises UsageError if the snapshot has no such namespace, or no kind has that name.
     """
     if absent := sorted({*namespaces} - {"", *(namespace for _, namespace in store.counts)}):
         raise UsageError(f"the snapshot has nothing in the namespace {absent[0]}")
     word, _, name = text.partition("/")
-    resource = _resolve_resource(store, word, keys) if text else ""
-    if resource and not any(namespace for stored_resource, namespace in store.counts if stored_resource == resource):
-        namespaces = ()  # as in kubectl, -n does not apply to a cluster-wide resource
-    return [ObjectQuery(resource, namespace, name) for namespace in namespaces or ("",)]
+    seen = {resource for resource, _ in store.counts}
+    queries = []
+    for resource in resolve_kinds(word, seen, lambda: read_definitions(store, keys)) if text else ("",):
+        # As in kubectl, -n does not apply to a cluster-wide resource.
+        is_cluster_wide = (resource, "") in store.counts
+        queries += [
+            ObjectQuery(resource, namespace, name) for namespace in ([] if is_cluster_wide else namespaces) or ("",)
+        ]
+    return queries
 
 
-def _resolve_resource(store: ObjectStore, word: str, keys: EncryptionKeys) -> str:
-    resources = {resource for resource, _ in store.counts}
-    try:
-        return resolve_resource(word, resources)
-    except UsageError:
-        definitions = decode_objects(list(store.find(ObjectQuery(CRDS))), keys, secrets=False)
-        if resource_name := resolve_custom_resource(
-            word, (definition.value for definition in definitions if not definition.fault)
-        ):
-            return resource_name
-        raise
+def read_definitions(store: ObjectStore, keys: EncryptionKeys) -> list[dict[str, Json]]:
+    """Return the CustomResourceDefinitions that can be read."""
+    decoded = decode_objects(list(store.find(ObjectQuery(CRDS))), keys, secrets=False)
+    return [definition.value for definition in decoded if not definition.fault]
 
 
 def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> list[StoredObject]:
@@ -114,8 +112,9 @@ def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> li
     matches = sorted(store.find(*(query for group in query_groups for query in group)), key=lambda stored: stored.key)
     for group in query_groups:
         if not any(query.matches(stored.key) for stored in matches for query in group):
-            description = "/".join(part for part in (group[0].resource, group[0].name) if part) or "object"
-            namespaces = " or ".join(query.namespace for query in group)
+            resources = " or ".join(dict.fromkeys(query.resource for query in group))
+            description = "/".join(part for part in (resources, group[0].name) if part) or "object"
+            namespaces = " or ".join(dict.fromkeys(query.namespace for query in group if query.namespace))
             raise UsageError(
                 f"the snapshot has no {description}{f' in the namespace {namespaces}' if namespaces else ''}"
             )

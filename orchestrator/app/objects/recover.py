@@ -16,7 +16,7 @@ from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.objects.api_servers import find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
-from orchestrator.app.objects.encryption_keys import KeySource
+from orchestrator.app.objects.changes import UndoRequest, load_undo
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
@@ -24,13 +24,18 @@ from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
 from orchestrator.app.session.confirm import confirm_name
+from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
+from orchestrator.core.objects.compare import OVERWRITE_ADVICE
+from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome, RecoveryPlan
+from orchestrator.core.objects.resource_names import kubectl_resource
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.recovery import RecoveryResult
 from orchestrator.engine.stop import interruption_error
+from orchestrator.errors import NextStep, suggest_external
+from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.ports import ApiClient
 
 
@@ -44,7 +49,7 @@ class RecoverRequest:
         show_secrets: Whether exported manifests include Secrets.
     """
 
-    source: SnapshotRequest | HistoryRequest
+    source: SnapshotRequest | HistoryRequest | UndoRequest
     selection: RecoveryRequest
     kubeconfig: Path | None = None
     encryption_config: str | None = None
@@ -67,7 +72,18 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
         raise interruption_error(message) from error
     next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
+    next_step = next_step or _show_later_change(result.plan, request, session)
     return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
+
+
+def _show_later_change(plan: RecoveryPlan, request: RecoverRequest, session: Session) -> NextStep | None:
+    """Suggest a look at the first conflict of an undo. `--replace` would lose that change, so it is not suggested."""
+    key = next((item.key for item in plan.items if item.reason.endswith(OVERWRITE_ADVICE)), None)
+    if key is None or not isinstance(request.source, UndoRequest):
+        return None
+    options = request.source.options(session, request.encryption_config)
+    options += ["-n", key.namespace] if key.namespace else []
+    return suggest_external("orchestrator", "changes", f"{kubectl_resource(key)}/{key.name}", *options, "--diff")
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
@@ -93,18 +109,24 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
 
 
 async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi]:
-    if isinstance(request.source, SnapshotRequest):
-        snapshot = await load_snapshot(request.source, session)
-    else:
-        snapshot = await reconstruct_objects(request.source, session)
-    keys = await KeySource.open(request.encryption_config, session)
+    keys, selection = await KeySource.open(request.encryption_config, session), request.selection
+    created: tuple[ObjectKey, ...] = ()
+    match request.source:
+        case SnapshotRequest():
+            snapshot = await load_snapshot(request.source, session)
+        case HistoryRequest():
+            snapshot = await reconstruct_objects(request.source, keys, session)
+        case UndoRequest():
+            snapshot, undo = await load_undo(request.source, selection.resources, selection.namespaces, keys, session)
+            selection, created = replace(selection, undo=undo.targets), undo.created
     api, name = await _connect_api(request, session)
     show_replay(snapshot, session)
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
-    plan = await plan_recovery(live, RecoverySource(store, keys.fetch), request.selection)
+    plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
     options = _follow_up_options(request, snapshot, session)
-    return RecoveryResult(snapshot.address, name, plan, replay=snapshot.replay, options=options), live
+    kubectl_options = ("--kubeconfig", str(request.kubeconfig)) if request.kubeconfig else ()
+    return RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, created, kubectl_options), live
 
 
 async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiClient, str]:

@@ -14,7 +14,7 @@ from orchestrator.app.objects.live_api import LiveApi, require_conclusive_respon
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
-from orchestrator.core.objects.compare import decide_action
+from orchestrator.core.objects.compare import decide_action, protect_later_change
 from orchestrator.core.objects.dependencies import (
     CLUSTER_ROLE_BINDINGS,
     cluster_wide_dependencies,
@@ -78,7 +78,7 @@ async def plan_recovery(live: LiveApi, source: RecoverySource, request: Recovery
     cluster_check = check_same_cluster(kube_system["metadata"].get("uid", ""), response, request.overrides)
     live.reporter.note(f"asking the API server about {pluralize(len(selection.values), 'object')}")
     recovery = await _RecoveryPlanner(live, source, request).plan(selection)
-    return replace(recovery, cluster_check=cluster_check)
+    return replace(recovery, cluster_check=cluster_check, is_undo=request.undo is not None)
 
 
 @dataclass(slots=True)
@@ -100,18 +100,17 @@ class _RecoveryPlanner:
 
     async def plan(self, selection: Selection) -> RecoveryPlan:
         """Plan the recovery of the selected objects, and of the namespaces and CRDs that those objects need."""
-        selects_everything = not (self.request.resources or self.request.labels)
-        whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.request.namespaces if selects_everything}
         parent_objects = await self.source.read_supporting(prerequisite_keys(selection.values))
         check_not_being_deleted(parent_objects, self.request.overrides)
         live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
         skip_reasons = objects_to_skip(selection.values, live_owners)
         skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
         chosen = {key: value for key, value in selection.values.items() if key not in skips}
-        needed = (prerequisite_keys(chosen) | whole_namespaces) - chosen.keys()
+        needed, requested = self._parents(chosen, parent_objects)
         items = await self._plan_parents(
-            {key: value for key, value in parent_objects.items() if key in needed}, whole_namespaces
+            {key: parent_objects[key] for key in parent_objects if key in needed}, requested
         )
+        chosen = {key: value for key, value in chosen.items() if key not in needed}
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
@@ -127,6 +126,18 @@ class _RecoveryPlanner:
         return RecoveryPlan(
             ordered, refused, unknown, missing, unselected_resources=self._omitted_custom_resources(chosen)
         )
+
+    def _parents(self, chosen: ObjectsByKey, parent_objects: ObjectsByKey) -> tuple[set[ObjectKey], set[ObjectKey]]:
+        """Return the namespaces and CRDs to plan first, and those of them that are asked for and not just needed."""
+        request = self.request
+        if request.undo is None:
+            selects_everything = not (request.resources or request.labels)
+            requested = {ObjectKey(NAMESPACES, "", name) for name in request.namespaces if selects_everything}
+            return {*prerequisite_keys(chosen), *requested} - chosen.keys(), requested
+        # An object that the action only changed is a conflict if it is gone, so its namespace stays gone too.
+        deleted = {key for key in chosen if request.undo[key].was_deleted or request.replaces}
+        requested = deleted & parent_objects.keys()
+        return {*prerequisite_keys(deleted)} - chosen.keys() | requested, requested
 
     async def _plan_parents(self, needed: ObjectsByKey, requested: Collection[ObjectKey]) -> list[RecoveryItem]:
         """Return the items for namespaces and custom resource definitions that are missing or were requested."""
@@ -179,9 +190,12 @@ class _RecoveryPlanner:
         for key in values:
             value, definition = self.stored[key], parent_objects.get(ObjectKey(CRDS, "", key.resource))
             with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
-            item = decide_action(
-                key, value, self.responses[key], replace_existing=self.request.replaces, with_status=with_status
-            )
+            live, target = self.responses[key], (self.request.undo or {}).get(key)
+            # An undo replaces what the action changed, but never a namespace or a CRD that its objects only need.
+            replaces = self.request.replaces if self.request.undo is None else target is not None
+            item = decide_action(key, value, live, replace_existing=replaces, with_status=with_status)
+            if target and not self.request.replaces:
+                item = protect_later_change(item, target, live)
             uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
             managers = managed_fields_to_restore(value) if item.action is RecoveryAction.CREATE else ()
             items.append(replace(item, snapshot_uid=uid, managed_fields=managers, was_encrypted=was_encrypted))

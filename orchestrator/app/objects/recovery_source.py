@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys
 from orchestrator.app.objects import reading
 from orchestrator.core.objects.blockers import check_not_being_deleted
+from orchestrator.core.objects.compare import UndoTarget
 from orchestrator.core.objects.dependencies import DEPENDENCY_RESOURCES
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.resource_names import parse_selector
@@ -30,6 +31,7 @@ class RecoveryRequest:
         replaces: Whether a live object is replaced if it differs from the object in the snapshot.
         empty_volumes: Whether a PersistentVolumeClaim may get a new, empty volume if its old volume is gone.
         overrides: The names of the checks to override.
+        undo: For `--undo`, the objects to return. ``resources`` and ``namespaces`` have already narrowed them.
     """
 
     resources: tuple[str, ...] = ()
@@ -38,6 +40,7 @@ class RecoveryRequest:
     replaces: bool = False
     empty_volumes: bool = False
     overrides: tuple[str, ...] = ()
+    undo: Mapping[ObjectKey, UndoTarget] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,13 +102,22 @@ class RecoverySource:
         check_not_being_deleted(namespaces, request.overrides)
         definitions = [stored for key, stored in self._supporting.items() if key.resource == CRDS]
         keys = await self._keys_for(definitions)
-        query_groups = [
-            reading.build_queries(self.store, word, request.namespaces, keys) for word in request.resources or ("",)
-        ]
-        queries = [query for group in query_groups for query in group]
-        resources = {query.resource for query in queries}
+        if request.undo is None:
+            words = request.resources or ("",)
+            groups = [reading.build_queries(self.store, word, request.namespaces, keys) for word in words]
+            queries, found = [query for group in groups for query in group], reading.find_objects(self.store, *groups)
+        else:
+            directories = {ObjectQuery(key.resource, key.namespace) for key in request.undo}
+            found = sorted(
+                (entry for entry in self.store.find(*directories) if entry.key in request.undo),
+                key=lambda entry: entry.key,
+            )
+            # A changed object counts as named: nothing but this recovery would change it back.
+            is_named = any("/" in word for word in request.resources)
+            queries = [ObjectQuery(*key) for key, target in request.undo.items() if is_named or not target.was_deleted]
+        resources, exact = {query.resource for query in queries}, {*queries}
         values, unreadable = dict[ObjectKey, dict[str, Any]](), list[RecoveryItem]()
-        for decoded in await self._decode(reading.find_objects(self.store, *query_groups)):
+        for decoded in await self._decode(found):
             is_selected = decoded.fault or matches(decoded.value["metadata"].get("labels") or {})
             if not is_selected or decoded.key.resource in NOT_SERVED - resources:
                 continue
@@ -115,9 +127,9 @@ class RecoverySource:
                 )
             else:
                 values[decoded.key] = decoded.value
-        if not values and not unreadable:
+        if not values and not unreadable and (request.undo is None or request.labels):
             raise UsageError(f"the snapshot has no such object with the labels {request.labels}")
-        named = frozenset(key for key in values if any(query.name and query.matches(key) for query in queries))
+        named = frozenset(key for key in values if {ObjectQuery(*key), ObjectQuery(key.resource, "", key.name)} & exact)
         return Selection(values, named, tuple(unreadable))
 
     async def _keys_for(self, stored: list[StoredObject]) -> EncryptionKeys:

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.replay.wal import WalAccess, open_wal
-from orchestrator.app.session.session import Session
-from orchestrator.core.replay.changes import ChangeFilter, list_changes
+from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import in_order_of_preference
-from orchestrator.core.report.changes import ChangesDocument, changes_document
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.kubernetes.registry import KeyCounter
 
@@ -77,22 +73,3 @@ async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool
                 return
             gap, has_begun = sequence.stop_reason, bool(sequence.used)
     raise RefusedError(f"no WAL can be read: {gap}")
-
-
-@dataclass(frozen=True, slots=True)
-class ChangesRequest:
-    wanted: ChangeFilter
-    wal_directories: Sequence[Path] = ()
-    identity: Path | None = None
-
-
-async def find_changes(request: ChangesRequest, session: Session) -> ChangesDocument:
-    cluster = None if request.wal_directories else await session.cluster()
-    wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster)
-    async with infer_writes(wal, request.wanted.may_want, session.new_spool()) as writes:
-        changes = list_changes(writes.log.writes(), writes.prefix, request.wanted)
-    notes = list(filter(None, (writes.gap, writes.end_note, wal.unread_note)))
-    options = ["-i", str(session.inventory_path)] if session.inventory_path else []
-    options += [word for directory in request.wal_directories for word in ("--wal", str(directory))]
-    options += ["--identity", str(request.identity)] if request.identity else []
-    return changes_document(changes, writes.log, writes.sources, notes, options)

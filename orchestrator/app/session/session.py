@@ -77,7 +77,7 @@ class Session:
 
     @property
     def has_inventory(self) -> bool:
-        return bool(self.declared or self.inventory_path)
+        return bool(self.declared or self.inventory_path or self.connected)
 
     @cached_property
     def inventory(self) -> Inventory:

@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.differences import diff_fields
-from orchestrator.core.objects.recovery import BEING_DELETED_REASON, RecoveryAction, RecoveryItem
-from orchestrator.core.objects.sanitize import is_generated_token, manifest_for_apply, manifest_for_create
+from orchestrator.core.objects.recovery import BEING_DELETED_REASON, WRITE_ACTIONS, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.sanitize import (
+    LAST_APPLIED_ANNOTATION,
+    is_generated_token,
+    manifest_for_apply,
+    manifest_for_create,
+)
+from orchestrator.core.text import to_int
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
+
+OVERWRITE_ADVICE = "--replace overwrites that"
 
 
 def decide_action(
@@ -27,13 +36,52 @@ def decide_action(
     if not live.is_success:
         return RecoveryItem(key, RecoveryAction.CONFLICT, live.message)
     try:
-        return _compare(key, manifest_for_apply(value), live.body, replaces=replace_existing)
+        return _compare(key, value, live.body, replaces=replace_existing)
     except (AttributeError, KeyError, TypeError):
         return RecoveryItem(key, RecoveryAction.CONFLICT, "the API server returned an invalid object")
 
 
-def _compare(key: ObjectKey, desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> RecoveryItem:
-    metadata = live["metadata"]
+@dataclass(frozen=True, slots=True)
+class UndoTarget:
+    """What the WAL knows about an object since the action that is to be undone.
+
+    Attributes:
+        was_deleted: Whether the action deleted the object, instead of changing it.
+        latest: The object's last value in the WAL, which ends at ``known_revision``.
+        later_edit: Describes a later change by a person or a tool; empty if there is none.
+    """
+
+    was_deleted: bool
+    latest: Mapping[str, Json] | None
+    known_revision: int
+    later_edit: str
+
+
+def protect_later_change(item: RecoveryItem, target: UndoTarget, live: ApiResponse) -> RecoveryItem:
+    """Turn a write into a conflict, unless the live object is as the action and the controllers left it."""
+    if item.action not in WRITE_ACTIONS:
+        return item
+    if target.was_deleted:
+        change = "created again since" if live.is_success else ""
+    elif not live.is_success:
+        change = "deleted since"
+    else:
+        is_known = to_int(str(live.body["metadata"].get("resourceVersion"))) <= target.known_revision
+        change = "" if is_known or has_same_content(target.latest, live.body) else "changed after the end of the WAL"
+    if reason := target.later_edit or change:
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{reason}; {OVERWRITE_ADVICE}")
+    return item
+
+
+def has_same_content(one: Mapping[str, Json] | None, other: Mapping[str, Json] | None) -> bool:
+    """Return whether two objects are known, and equal in all that their author writes."""
+    if one is None or other is None:
+        return False
+    return not any(diff_fields(manifest_for_apply(one), manifest_for_apply(other)))
+
+
+def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> RecoveryItem:
+    desired, metadata = manifest_for_apply(value), live["metadata"]
     if metadata.get("deletionTimestamp"):
         return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON)
     changed_paths = tuple(change.path for change in diff_fields(desired, manifest_for_apply(live)))
@@ -42,6 +90,10 @@ def _compare(key: ObjectKey, desired: Mapping[str, Json], live: Mapping[str, Jso
     reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
     if not replaces:
         return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
+    # The next `kubectl apply` removes a field only if this annotation has it.
+    if last_applied := (value["metadata"].get("annotations") or {}).get(LAST_APPLIED_ANNOTATION):
+        annotations = {**desired["metadata"].get("annotations", {}), LAST_APPLIED_ANNOTATION: last_applied}
+        desired["metadata"] = {**desired["metadata"], "annotations": annotations}
     return RecoveryItem(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
 
 

@@ -53,13 +53,39 @@ def diff_for_display(
 
     The API server's bookkeeping fields are ignored. The values of a Secret are hidden unless ``show_secrets`` is set.
     """
-    changes = tuple(diff_fields(_without_bookkeeping(old), _without_bookkeeping(new)))
+    changes = tuple(diff_fields(without_bookkeeping(old), without_bookkeeping(new)))
     if show_secrets or new.get("kind") != "Secret":
         return changes
     return tuple(FieldChange(path=change.path, old=HIDDEN_VALUE, new=HIDDEN_VALUE) for change in changes)
 
 
-def _without_bookkeeping(value: Mapping[str, Json]) -> dict[str, Json]:
+def diff_for_reading(old: Json, new: Json, path: str = "") -> Iterator[FieldChange]:
+    """Yield the changed values, with the items of a list by name if they have one: `spec.containers[web].image`."""
+    if old == new:
+        return
+    # A new map is shown by its keys, but a list's new item as a whole.
+    maps = [isinstance(value, Mapping) or (value is None and not path.endswith("]")) for value in (old, new)]
+    old_items, new_items = _by_name(old), _by_name(new)
+    if all(maps):
+        for name in sorted((old or {}).keys() | (new or {}).keys()):
+            yield from diff_for_reading(
+                (old or {}).get(name), (new or {}).get(name), f"{path}.{name}" if path else name
+            )
+    elif old_items is not None and new_items is not None and old_items != new_items:
+        for name in old_items | new_items:
+            yield from diff_for_reading(old_items.get(name), new_items.get(name), f"{path}[{name}]")
+    else:
+        yield from diff_fields(old, new, path)
+
+
+def _by_name(items: Json) -> dict[str, Json] | None:
+    if not isinstance(items := items or [], list) or not all(isinstance(item, Mapping) for item in items):
+        return None
+    named = {str(item["name"]): item for item in items if "name" in item}
+    return named if len(named) == len(items) else None
+
+
+def without_bookkeeping(value: Mapping[str, Json]) -> dict[str, Json]:
     metadata = {
         name: content for name, content in (value.get("metadata") or {}).items() if name not in _BOOKKEEPING_FIELDS
     }

@@ -109,6 +109,7 @@ class RecoveryPlan:
     missing_dependencies: Mapping[ObjectKey, ObjectKey] = field(default_factory=dict)
     cluster_check: str = ""
     unselected_resources: tuple[str, ...] = ()
+    is_undo: bool = False
 
     @property
     def items_to_write(self) -> tuple[RecoveryItem, ...]:

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
+from difflib import get_close_matches
 from typing import Any
 
-from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.registry import OTHER_KEYS, ObjectKey, api_resource
+from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, OTHER_KEYS, ObjectKey, api_resource
 
 RESOURCE_ALIASES = {
     "cm": "configmaps",
     "crd": "customresourcedefinitions",
+    "crds": "customresourcedefinitions",
     "cj": "cronjobs",
+    "csr": "certificatesigningrequests",
     "deploy": "deployments",
     "ds": "daemonsets",
     "ep": "endpoints",
@@ -21,6 +23,7 @@ RESOURCE_ALIASES = {
     "hpa": "horizontalpodautoscalers",
     "ing": "ingress",
     "ingresses": "ingress",
+    "ip": "ipaddresses",
     "limits": "limitranges",
     "netpol": "networkpolicies",
     "no": "nodes",
@@ -38,6 +41,7 @@ RESOURCE_ALIASES = {
     "sc": "storageclasses",
     "sts": "statefulsets",
     "svc": "services",
+    "vac": "volumeattributesclasses",
 }
 """Maps kubectl's short names to resources, and current resource names to the older ones in etcd's keys.
 
@@ -45,14 +49,61 @@ Source: pkg/registry in kubernetes/kubernetes.
 """
 
 
+_ALL = (
+    *("pods", "controllers", "services", "daemonsets", "deployments", "replicasets", "statefulsets"),
+    *("horizontalpodautoscalers", "cronjobs", "jobs"),
+)
+"""The built-in resources in the category `all`."""
+_API_VERSION = re.compile(r"v[0-9]+((alpha|beta)[0-9]+)?(\.|$)")
+
+
+class UnknownKindError(UsageError):
+    """No resource has the name that the operator typed."""
+
+
+def resolve_kinds(
+    text: str, seen: Collection[str], definitions: Callable[[], Iterable[Mapping[str, Any]]] = tuple
+) -> tuple[str, ...]:
+    """Return the resources that ``text`` names, as kubectl reads it: `cm,deploy`, `all` or `deployments.v1.apps`.
+
+    ``seen`` are the resources that have objects. ``definitions`` returns the CustomResourceDefinitions, and is called
+    only if a word may need them. Raises UsageError.
+    """
+    resources: list[str] = []
+    for word in text.split(","):
+        try:
+            resources.append(resolve_resource(word, {*seen, *BUILT_IN_RESOURCES}))
+        except UnknownKindError:
+            custom = list(definitions())
+            if in_category := [*(_ALL if word == "all" else ()), *_in_category(word, custom)]:
+                resources += in_category
+            else:
+                names = {*seen, *BUILT_IN_RESOURCES, *(definition["metadata"]["name"] for definition in custom)}
+                resources.append(resolve_custom_resource(word, custom) or resolve_resource(word, names))
+    return tuple(dict.fromkeys(resources))
+
+
+def _in_category(word: str, definitions: Iterable[Mapping[str, Any]]) -> list[str]:
+    return [
+        definition["metadata"]["name"]
+        for definition in definitions
+        if word in (definition["spec"]["names"].get("categories") or ())
+    ]
+
+
+def _split_group(word: str) -> tuple[str, str]:
+    """Split `RESOURCE[.VERSION][.GROUP]`. The version does not matter, because an object is stored in only one."""
+    kind, _, group = word.lower().partition(".")
+    return kind, group[match.end() :] if (match := _API_VERSION.match(group)) else group
+
+
 def resolve_resource(word: str, resources: Collection[str]) -> str:
     """Return the resource in ``resources`` that the user means by ``word``.
 
     The word may be a plural, a singular, a kind or a short name, with or without its API group. Built-in resources take
-    precedence. Raises UsageError if the word is ambiguous or matches nothing. If it matches nothing, the error suggests
-    the closest resource.
+    precedence. Raises UsageError if the word is ambiguous, and UnknownKindError if it matches nothing.
     """
-    kind, _, group = word.lower().partition(".")
+    kind, group = _split_group(word)
     base_name = RESOURCE_ALIASES.get(kind, kind)
     in_group = sorted(name for name in resources if not group or api_resource(name).startswith(f"{group}/"))
     for plural in (base_name, f"{base_name}s", f"{base_name}es", f"{base_name.removesuffix('y')}ies"):
@@ -63,8 +114,8 @@ def resolve_resource(word: str, resources: Collection[str]) -> str:
             raise UsageError(f"{word} may mean {' or '.join(matches)}: name one of them")
         if matches:
             return matches[0]
-    names = sorted(name for name in resources if name != OTHER_KEYS)
-    raise UsageError(f"the snapshot has no {word}{did_you_mean(base_name, names)}")
+    similar = get_close_matches(base_name, sorted({*resources} - {OTHER_KEYS}), n=1)
+    raise UnknownKindError(f'no kind is named "{word}"' + (f'; did you mean "{similar[0]}"?' if similar else ""))
 
 
 def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]]) -> str:
@@ -72,7 +123,7 @@ def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]])
 
     Raises UsageError if several CustomResourceDefinitions use that name.
     """
-    name, _, group = word.lower().partition(".")
+    name, group = _split_group(word)
     matches = []
     for definition in definitions:
         spec = definition["spec"]
@@ -87,6 +138,16 @@ def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]])
 
 def kubectl_resource(key: ObjectKey) -> str:
     return key.resource if "." in key.resource else api_resource(key.resource).rpartition("/")[2] or key.resource
+
+
+def singular_name(key: ObjectKey) -> str:
+    """Return the object for a listing, such as `configmap shop/prices`. A custom resource keeps its plural."""
+    resource = kubectl_resource(key)
+    if resource.startswith("customresourcedefinitions."):
+        resource = "crd"
+    elif "." not in resource and resource != "endpoints" and api_resource(key.resource):
+        resource = re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", resource))
+    return f"{resource} {key.full_name}"
 
 
 def kubectl_name(key: ObjectKey) -> str:

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import StrEnum
 
 from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.core.replay.timeline import find_resource
-from orchestrator.kubernetes.fields import is_being_deleted
+from orchestrator.kubernetes.fields import Decrypt, is_being_deleted, without_keys
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, parse_key
 
 NAMESPACES = "namespaces"
-_ROUTINE_RESOURCES = frozenset(("leases", "events", *NOT_SERVED))
+ROUTINE_RESOURCES = frozenset(("leases", "events", *NOT_SERVED))
 _ROUTINE_KEY = re.compile(rb"/[^/]+/(?:leases|events|masterleases|peerserverleases)/")
 
 
@@ -24,6 +24,10 @@ class ChangeVerb(StrEnum):
     UPDATED = "updated"
     DELETING = "deleting"
     DELETED = "deleted"
+
+    @property
+    def is_deletion(self) -> bool:
+        return self in (ChangeVerb.DELETING, ChangeVerb.DELETED)
 
 
 @dataclass(slots=True)
@@ -44,53 +48,55 @@ class ObjectChange:
     contents: set[ObjectKey] = field(default_factory=set)
     is_latest: bool = True
 
-    @property
-    def is_deletion(self) -> bool:
-        return self.verb in (ChangeVerb.DELETING, ChangeVerb.DELETED)
-
 
 @dataclass(frozen=True, slots=True)
 class ChangeFilter:
     """The changes that the operator asks for. Empty fields select everything except leases and events."""
 
-    resource: str = ""
+    resources: Collection[str] = ()
     name: str = ""
     namespace: str = ""
     only_deleted: bool = False
     since_s: float | None = None
 
-    def may_want(self, key: bytes) -> bool:
-        """Filter keys early to save memory: reject most leases and events, unless the filter selects them."""
-        return not _ROUTINE_KEY.match(key) or bool(
-            self.resource and find_resource(self.resource, {*_ROUTINE_RESOURCES})
+    def selects(self, key: ObjectKey, verb: ChangeVerb) -> bool:
+        """Return whether a change is wanted, whatever its time."""
+        namespace = key.name if key.resource == NAMESPACES else key.namespace
+        return (
+            (key.resource in self.resources if self.resources else key.resource not in ROUTINE_RESOURCES)
+            and self.name in ("", key.name)
+            and self.namespace in ("", namespace)
+            and (verb.is_deletion or not self.only_deleted)
         )
 
+    def is_recent(self, time_s: float | None) -> bool:
+        return self.since_s is None or time_s is None or time_s >= self.since_s
 
-def list_changes(writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFilter) -> list[ObjectChange]:
-    """Return the wanted changes, oldest first. Raises UsageError if the resource's name is ambiguous.
+
+def key_filter(kinds: str = "") -> Callable[[bytes], bool]:
+    """Return an early filter that saves memory: it rejects most leases and events, unless ``kinds`` names them."""
+    names_routine = any(find_resource(word, {*ROUTINE_RESOURCES}) for word in kinds.split(",") if word)
+    return lambda key: names_routine or not _ROUTINE_KEY.match(key)
+
+
+def list_changes(
+    writes: Iterable[LoggedWrite], prefix: bytes, wanted: ChangeFilter, decrypt: Decrypt = without_keys
+) -> list[ObjectChange]:
+    """Return the wanted changes, oldest first.
 
     Objects that were deleted with their namespace are only counted in the namespace's change. They are listed
     individually if the filter names their resource.
     """
-    changes = list(_all_changes(writes, prefix))
-    resource = find_resource(wanted.resource, {change.key.resource for change, _ in changes}) if wanted.resource else ""
-    selected = []
-    for change, is_in_namespace_deletion in changes:
-        key = change.key
-        is_selected = (
-            key.resource == resource
-            if wanted.resource
-            else key.resource not in _ROUTINE_RESOURCES and not is_in_namespace_deletion
-        )
-        namespace = key.name if key.resource == NAMESPACES else key.namespace
-        is_selected &= wanted.name in ("", key.name) and wanted.namespace in ("", namespace)
-        is_recent = wanted.since_s is None or change.time_s is None or change.time_s >= wanted.since_s
-        if is_selected and is_recent and (change.is_deletion or not wanted.only_deleted):
-            selected.append(change)
-    return selected
+    return [
+        change
+        for change, is_in_namespace_deletion in list(_all_changes(writes, prefix, decrypt))
+        if wanted.selects(change.key, change.verb)
+        and wanted.is_recent(change.time_s)
+        and (wanted.resources or not is_in_namespace_deletion)
+    ]
 
 
-def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple[ObjectChange, bool]]:
+def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes, decrypt: Decrypt) -> Iterator[tuple[ObjectChange, bool]]:
     """Yield each change, and whether it is part of a namespace's deletion.
 
     A deletion is yielded when it begins, and later writes update it in place. Collect all changes before reading any.
@@ -103,7 +109,7 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple
         if key not in deleting:
             verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED
             change = ObjectChange(key, verb, write.revision, write.is_exact, write.time_s)
-            if write.value is None or is_being_deleted(write.value):
+            if write.value is None or is_being_deleted(decrypt(write.value, write.key)):
                 change.verb, deleting[key] = ChangeVerb.DELETING, change
                 if key in deleted:
                     deleted[key].is_latest = False
@@ -111,5 +117,5 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes) -> Iterator[tuple
         if write.value is None:
             deleted[key] = deleting.pop(key)
             deleted[key].verb = ChangeVerb.DELETED
-            if namespace_deletion and key.resource not in _ROUTINE_RESOURCES:
+            if namespace_deletion and key.resource not in ROUTINE_RESOURCES:
                 namespace_deletion.contents.add(key)

@@ -57,6 +57,8 @@ class LoggedWrite:
         value: The new value; None for a deletion.
         is_creation: Whether the key did not exist before.
         is_doubtful: Whether this is a creation that probably failed, because a later request expects an older object.
+        until_s: The write happened between ``time_s`` and this time. None if no later time is known.
+        expected: The revision of the key's previous write, if the request names it; otherwise 0.
     """
 
     key: bytes
@@ -66,6 +68,8 @@ class LoggedWrite:
     is_creation: bool
     time_s: float | None
     is_doubtful: bool = False
+    until_s: float | None = None
+    expected: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,8 +111,8 @@ class WriteInference:
     _lease_keys: dict[int, set[bytes]] = field(default_factory=dict)
     _granted_leases: set[int] = field(default_factory=set)
     _alarms: set[tuple[int, int]] = field(default_factory=set)
-    # Each item is (step, key, is_creation, start, end). The value is `scratch[start:end]`; a deletion has end -1.
-    _wanted_writes: list[tuple[int, bytes, bool, int, int]] = field(default_factory=list)
+    # Each item is (step, key, is_creation, expected, start, end). The value is `scratch[start:end]`; -1 is a deletion.
+    _wanted_writes: list[tuple[int, bytes, bool, int, int, int]] = field(default_factory=list)
     _clock: RevisionClock = field(default_factory=RevisionClock)  # holds step numbers in place of revisions
     _gaps: list[int] = field(default_factory=list)  # the first step after each gap
     _doubtful_steps: set[int] = field(default_factory=set)
@@ -261,7 +265,8 @@ class WriteInference:
                 self.scratch.write(value)
                 self._scratch_bytes += len(value)
             is_creation = value is not None and (is_creation or bool(last and not last.exists))
-            self._wanted_writes.append((step, key, is_creation, start, -1 if value is None else self._scratch_bytes))
+            end = -1 if value is None else self._scratch_bytes
+            self._wanted_writes.append((step, key, is_creation, expected, start, end))
 
     def finish(self) -> InferredLog:
         """Assign the revisions, and return the writes."""
@@ -273,12 +278,22 @@ class WriteInference:
         values = self.scratch.view()
 
         def writes() -> Iterator[LoggedWrite]:
-            for step, key, is_creation, start, end in self._wanted_writes:
+            for step, key, is_creation, expected, start, end in self._wanted_writes:
                 if self._outcomes[step] != _Outcome.FAILED:
                     value = None if end < 0 else values[start:end].tobytes()
                     time_s = self._clock.time_at(step) or self._clock.first_time_s
                     revision, is_doubtful = self._revisions[step], step in self._doubtful_steps
-                    yield LoggedWrite(key, revision, bool(is_exact[step]), value, is_creation, time_s, is_doubtful)
+                    yield LoggedWrite(
+                        key,
+                        revision,
+                        bool(is_exact[step]),
+                        value,
+                        is_creation,
+                        time_s,
+                        is_doubtful,
+                        self._clock.time_after(step),
+                        expected,
+                    )
 
         first, last = next(filter(None, self._revisions), 0), max(self._revisions, default=0)
         return InferredLog(writes, first, last, self._clock.by_revision(self._revisions))

@@ -8,56 +8,72 @@ were written after the WAL begins. If an object's value at that moment is older 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
 from orchestrator.core.replay.timeline import CLOCK_KEYS, Deletions, RevisionClock, outside_window_error
 from orchestrator.errors import RefusedError, suggest_command
-from orchestrator.etcd import keyspace
+from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import KeyVersion, decode_version, revision_key, split_entry
 from orchestrator.etcd.snapshot import ParsedSnapshot
-from orchestrator.kubernetes.fields import is_being_deleted, without_deletion_mark
-from orchestrator.kubernetes.registry import parse_key
+from orchestrator.kubernetes.fields import Decrypt, is_being_deleted, without_deletion_mark, without_keys
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
+
+Value = bytes | memoryview
 
 LOST_VALUE = b""
 """Placeholder for a value that cannot be recovered. It is unambiguous, because Kubernetes stores no empty values."""
 
 
-def find_revision(snapshot: ParsedSnapshot, log: InferredLog | None, points: Sequence[Point], prefix: bytes) -> int:
-    """Return the revision of the earliest of the points.
+class Moment(NamedTuple):
+    """The revision of a point. ``subject`` is the deleted object, if the point names one."""
 
-    Raises RefusedError if neither the snapshot nor the WAL covers a point, and UsageError if one is ambiguous.
-    """
+    revision: int
+    subject: ObjectKey | None = None
+
+    def concerns(self, key: ObjectKey) -> bool:
+        return self.subject in (key, ObjectKey("namespaces", "", key.namespace))
+
+
+@dataclass(frozen=True, slots=True)
+class Past:
+    """What is known about earlier moments. ``log`` is needed for those before the snapshot's compaction."""
+
+    snapshot: ParsedSnapshot
+    log: InferredLog | None
+    prefix: bytes
+    decrypt: Decrypt = without_keys
+
+
+def find_moment(past: Past, point: Point) -> Moment:
+    """Raise RefusedError if neither the snapshot nor the WAL covers the point, and UsageError if it is ambiguous."""
+    snapshot, log, subject = past.snapshot, past.log, None
     compacted, last = max(snapshot.facts.compacted_revision, 1), snapshot.facts.revision
     first = min(compacted, log.first_revision - 1) if log and log.first_revision else compacted
-    revisions = []
-    for point in points:
-        match point:
-            case AtEnd():
-                revision = last
-            case AtRevision(revision):
-                pass
-            case AtTime(moment):
-                clock = log.clock if log and log.first_revision else _clock(snapshot, compacted)
-                revision = clock.revision_at(moment.timestamp(), first, last)
-            case BeforeDeletion():
-                revision = _deletion_start(snapshot, log, point, prefix) - 1
-        if not first <= revision <= last:
-            limit = (
-                "ends with the present" if revision > last else "begins with the WAL; a backup may reach further back"
-            )
-            raise outside_window_error(f"revision {revision}", limit, min(max(revision, first), last))
-        if log and log.last_revision < revision < compacted:
-            limit = f"lacks the revisions from the end of this WAL to {compacted}"
-            raise outside_window_error(f"revision {revision}", limit, log.last_revision)
-        revisions.append(revision)
-    return min(revisions)
+    match point:
+        case AtEnd():
+            revision = last
+        case AtRevision(revision):
+            pass
+        case AtTime(moment):
+            clock = log.clock if log and log.first_revision else _clock(snapshot, compacted)
+            revision = clock.revision_at(moment.timestamp(), first, last)
+        case BeforeDeletion():
+            revision, subject = _before_deletion(past, point)
+    if not first <= revision <= last:
+        limit = "ends with the present" if revision > last else "begins with the WAL; a backup may reach further back"
+        raise outside_window_error(f"revision {revision}", limit, min(max(revision, first), last))
+    if log and log.last_revision < revision < compacted:
+        limit = f"lacks the revisions from the end of this WAL to {compacted}"
+        raise outside_window_error(f"revision {revision}", limit, log.last_revision)
+    return Moment(revision, subject)
 
 
-def _entries(snapshot: ParsedSnapshot) -> Iterator[tuple[bytes, memoryview]]:
+def history_entries(snapshot: ParsedSnapshot) -> Iterator[tuple[bytes, memoryview]]:
     keys = snapshot.keys
     for start, end in zip(keys.starts, keys.ends, strict=True):
         yield keyspace.user_key(split_entry(keys.buffer[start:end])[1]), keys.buffer[start:end]
@@ -65,20 +81,21 @@ def _entries(snapshot: ParsedSnapshot) -> Iterator[tuple[bytes, memoryview]]:
 
 def _clock(snapshot: ParsedSnapshot, compacted: int) -> RevisionClock:
     clock = RevisionClock()
-    for lease in (decode_version(entry) for key, entry in _entries(snapshot) if CLOCK_KEYS in key):
+    for lease in (decode_version(entry) for key, entry in history_entries(snapshot) if CLOCK_KEYS in key):
         if lease.mod_revision >= compacted:
             clock.add(lease.key, lease.value, lease.mod_revision)
     return clock
 
 
-def _deletion_start(snapshot: ParsedSnapshot, log: InferredLog | None, point: BeforeDeletion, prefix: bytes) -> int:
+def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
+    snapshot, log, prefix = past.snapshot, past.log, past.prefix
     suffix, namespaces = f"/{point.name}".encode(), prefix + b"namespaces/"
     compacted = snapshot.facts.compacted_revision
 
     def is_relevant(key: bytes) -> bool:
         return key.endswith(suffix) or key.startswith(namespaces)
 
-    versions = (decode_version(entry) for key, entry in _entries(snapshot) if is_relevant(key))
+    versions = (decode_version(entry) for key, entry in history_entries(snapshot) if is_relevant(key))
     recent = ((version.mod_revision, version.key, version.value if version.version else None) for version in versions)
     logged = (
         (write.revision, write.key, write.value)
@@ -87,38 +104,50 @@ def _deletion_start(snapshot: ParsedSnapshot, log: InferredLog | None, point: Be
     )
     deletions = Deletions()
     for revision, key, value in heapq.merge(logged, recent, key=lambda write: write[0]):
-        deletions.add(parse_key(prefix, key), value, revision)
-    if (start := deletions.find(point)) is None:
+        deletions.add(parse_key(prefix, key), value and past.decrypt(value, key), revision)
+    if (subject := deletions.find_key(point)) is None:
         raise RefusedError(
             f"no deletion matches {point} in the members' history; name another point with --at, or a backup with "
             "--snapshot",
             suggest_command("changes", "--deleted"),
         )
-    return start
+    return Moment(deletions.began[subject] - 1, subject)
 
 
-def state_entries(snapshot: ParsedSnapshot, log: InferredLog | None, revision: int) -> Iterable[Pair]:
-    """Return the bucket ``key`` of a database that holds the objects as they were at a revision.
+def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Value]:
+    """Return each moment's subject as it was then, and every other object as it was at the earliest that has it."""
+    states = {moment: values_at(past, moment.revision) for moment in moments}
+    values: dict[bytes, Value] = {}
+    for moment in sorted(states, key=lambda moment: moment.revision, reverse=True):
+        values |= states[moment]
+    # An object's own deletion is more specific than that of its namespace.
+    for moment in sorted(states, key=lambda moment: bool(moment.subject and moment.subject.namespace)):
+        for key in [key for key in values if len(states) > 1 and moment.concerns(parse_key(past.prefix, key))]:
+            del values[key]
+            if key in states[moment]:
+                values[key] = states[moment][key]
+    return values
 
-    ``log`` is needed if the revision precedes the snapshot's compaction.
-    """
-    keys = keyspace.scan_keyspace(snapshot.database, max(revision, snapshot.facts.compacted_revision))
+
+def values_at(past: Past, revision: int) -> dict[bytes, Value]:
+    """Return the objects as they were at a revision. If the snapshot is older, the WAL's writes are put on top."""
+    snapshot, compacted = past.snapshot, past.snapshot.facts.compacted_revision
+    keys = keyspace.scan_keyspace(snapshot.database, min(max(revision, compacted), snapshot.facts.revision))
     entries = (split_entry(keys.buffer[start:end]) for start, end in keys.live_offsets())
-    unchanged = [entry for entry in entries if keyspace.main_revision(entry[0]) <= revision]
-    if not log or revision >= snapshot.facts.compacted_revision:
-        return unchanged
-    values = _logged_values(log, revision)
-    for _, pair in unchanged:
-        values.pop(keyspace.user_key(pair), None)
-    logged = (
-        (revision_key(revision + 1, number), KeyVersion(key, revision, revision, 1, value).encode())
-        for number, (key, value) in enumerate(values.items())
-    )
-    return chain(unchanged, logged)
+    unchanged = {
+        keyspace.user_key(pair): _value_view(pair) for key, pair in entries if keyspace.main_revision(key) <= revision
+    }
+    if not past.log or compacted <= revision <= snapshot.facts.revision:
+        return {**unchanged}
+    logged = logged_values(past.log, revision, past.decrypt)
+    if revision < compacted:
+        return {**{key: value for key, value in logged.items() if value is not None}, **unchanged}
+    merged = {**unchanged, **{key: value for key, value in logged.items() if value != LOST_VALUE}}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
-def _logged_values(log: InferredLog, revision: int) -> dict[bytes, bytes]:
-    """Return the values that the keys in the WAL had at a revision. Keys that did not exist then are left out."""
+def logged_values(log: InferredLog, revision: int, decrypt: Decrypt) -> dict[bytes, bytes | None]:
+    """Return the values that the keys in the WAL had at a revision; None for those that did not exist then."""
     values: dict[bytes, bytes | None] = {}
     for write in log.writes():
         if write.is_doubtful:
@@ -126,8 +155,19 @@ def _logged_values(log: InferredLog, revision: int) -> dict[bytes, bytes]:
         if write.revision <= revision:
             values[write.key] = write.value
         elif write.key not in values:
-            has_deletion_mark = write.value is not None and is_being_deleted(write.value)
+            plain = decrypt(write.value, write.key) if write.value else b""
             # The write that sets the deletion timestamp contains the whole object, so the earlier value can be derived.
-            earlier_value = without_deletion_mark(write.value) if write.value and has_deletion_mark else LOST_VALUE
+            earlier_value = without_deletion_mark(plain) if is_being_deleted(plain) else LOST_VALUE
             values[write.key] = None if write.is_creation else earlier_value
-    return {key: value for key, value in values.items() if value is not None}
+    return values
+
+
+def as_bucket(values: Mapping[bytes, Value], revision: int) -> Iterator[Pair]:
+    """Return the bucket ``key`` of a database that has these values, all written at one revision."""
+    for number, (key, value) in enumerate(values.items()):
+        yield revision_key(revision, number), KeyVersion(key, revision, revision, 1, bytes(value)).encode()
+
+
+def _value_view(pair: memoryview) -> Value:
+    """Return the value in an mvccpb.KeyValue, without copying it."""
+    return wire.nested(pair, 5)

@@ -62,6 +62,11 @@ class RevisionClock:
         count = bisect_right(self._revisions, revision)
         return self._times_s[count - 1] if count else None
 
+    def time_after(self, revision: int) -> float | None:
+        """Return the time of the first renewal after a revision; None if there is none."""
+        count = bisect_right(self._revisions, revision)
+        return self._times_s[count] if count < len(self._times_s) else None
+
     @property
     def first_time_s(self) -> float | None:
         return self._times_s[0] if self._times_s else None
@@ -119,7 +124,12 @@ class Deletions:
             self._marked.discard(key)
 
     def find(self, point: BeforeDeletion) -> int | None:
-        """Return the revision at which the named object's latest deletion began; None if it was not deleted.
+        """Return the revision at which the named object's latest deletion began; None if it was not deleted."""
+        key = self.find_key(point)
+        return self.began[key] if key else None
+
+    def find_key(self, point: BeforeDeletion) -> ObjectKey | None:
+        """Return the deleted object that the point names.
 
         Raises UsageError if the name is ambiguous, and RefusedError if encryption hides when the deletion began.
         """
@@ -135,7 +145,7 @@ class Deletions:
                 f"the namespace {key.name} is encrypted at rest, so the beginning of its deletion cannot be seen; name "
                 "a time, or the revision before the first deletion in it that `changes` lists"
             )
-        return self.began[key]
+        return key
 
 
 def _matching_keys(point: BeforeDeletion, keys: Iterable[ObjectKey]) -> list[ObjectKey]:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Literal
 
+from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.replay.changes import NAMESPACES, ChangeVerb, ObjectChange
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
+from orchestrator.core.report.output import Lines, Result
 from orchestrator.core.text import format_utc, pluralize, printable
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey
-
-_USUALLY_OWNED = ("controllerrevisions", "endpoints", "endpointslices", "jobs", "pods", "replicasets")
-"""Controllers delete these routinely, and also when their owner is deleted. That is rarely the deletion to undo."""
 
 
 class ChangeEntry(Frozen):
@@ -40,12 +40,57 @@ class ChangeEntry(Frozen):
     undo: str
 
 
+class ActionChange(Frozen):
+    """What an action did to one object.
+
+    Attributes:
+        fields: For an update, the changed values. Those of a Secret are hidden without `--show-secrets`.
+        note: Why the earlier value or the fields are missing, if they are.
+        objects: The number of objects that were deleted with a namespace or a CRD.
+        is_by_controller: Whether a controller made this write. It is listed only if its kind is asked for.
+        diff: With `--diff`, the lines of a unified diff of the object's YAML.
+    """
+
+    revision: int | None
+    verb: ChangeVerb
+    resource: str
+    namespace: str
+    name: str
+    fields: tuple[FieldChange, ...]
+    note: str
+    objects: int
+    is_by_controller: bool
+    diff: tuple[str, ...]
+
+
+class ActionEntry(Frozen):
+    """A burst of writes by one person or tool.
+
+    Attributes:
+        author: The field manager, which names a tool. It is empty if none is recorded, as for a deletion.
+        changes: The changes that match the command's filters.
+        other_changes: The number of the action's other changes. ``undo`` undoes those too.
+        followed: The number of writes that controllers made in response.
+    """
+
+    first_revision: int | None
+    last_revision: int | None
+    time_utc: str | None
+    author: str
+    changes: tuple[ActionChange, ...]
+    other_changes: int
+    followed: int
+    undo: str
+
+
 class ChangesDocument(Document):
     """The changes in a WAL, oldest first, and the range that the WAL covers.
 
     Attributes:
         sources: The directories that were read.
         notes: Why changes may be missing, such as a gap in the WAL.
+        actions: The same changes, grouped by who made them.
+        unattributed: The number of writes by controllers that belong to no action, without leases and events.
     """
 
     kind: Literal["changes"] = "changes"
@@ -56,6 +101,8 @@ class ChangesDocument(Document):
     last_time_utc: str | None
     notes: tuple[str, ...]
     changes: tuple[ChangeEntry, ...]
+    actions: tuple[ActionEntry, ...] = ()
+    unattributed: int = 0
 
 
 def changes_document(
@@ -95,7 +142,7 @@ def _utc(time_s: float | None) -> str | None:
 
 def _undo_command(change: ObjectChange, options: Sequence[str]) -> str:
     """Return the command that undoes a deletion; empty for other changes, and if no point can name the deletion."""
-    if not change.is_deletion or change.key.resource in NOT_SERVED or not (change.is_latest or change.revision):
+    if not change.verb.is_deletion or change.key.resource in NOT_SERVED or not (change.is_latest or change.revision):
         return ""
     key, resource = change.key, kubectl_resource(change.key)
     if key.resource == NAMESPACES:
@@ -117,8 +164,8 @@ def change_rows(document: ChangesDocument) -> list[tuple[str, ...]]:
     return rows
 
 
-def change_summary_lines(document: ChangesDocument) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say how far back the WAL reaches, and how to undo the most serious deletion."""
+def reach_lines(document: ChangesDocument) -> Lines:
+    """Return labelled lines that say how far back the WAL reaches, and what may be missing."""
     revisions = (
         f"revision {document.first_revision} to {document.last_revision}"
         if document.first_revision
@@ -126,12 +173,31 @@ def change_summary_lines(document: ChangesDocument) -> tuple[tuple[str, str], ..
     )
     times = f"{document.first_time_utc} to {document.last_time_utc}" if document.first_time_utc else "times unknown"
     lines = [("WAL", ", ".join(document.sources)), ("reaches", f"{times}; {revisions}")]
-    lines += [("note", note) for note in document.notes]
-    if not document.changes:
-        lines.append(("changes", "none that match"))
-    if deletions := [change for change in document.changes if change.undo]:
-        namespaces = [change for change in deletions if change.resource == NAMESPACES]
-        causes = [change for change in deletions if change.resource not in _USUALLY_OWNED]
-        lines.append(("to undo", (namespaces or causes or deletions)[-1].undo))
-        lines.append(("", "add --snapshot BACKUP to recover objects that were last written before the WAL begins"))
-    return tuple((label, printable(text)) for label, text in lines)
+    return tuple((label, printable(text)) for label, text in (*lines, *(("note", note) for note in document.notes)))
+
+
+@dataclass(frozen=True)
+class ChangesResult(Result):
+    """With ``lists_writes``, the text has a row for every write instead of the actions."""
+
+    changes: ChangesDocument
+    lists_writes: bool = False
+    knows_cluster: bool = True
+
+    def document(self) -> ChangesDocument:
+        return self.changes
+
+    def lines(self) -> Lines:
+        """Return the lines that go with the list."""
+        changes = self.changes
+        lines = list(reach_lines(changes))
+        if not (changes.changes if self.lists_writes else changes.actions):
+            is_hidden = changes.changes and not self.lists_writes
+            lines.append(("changes", "only by controllers; --all lists them" if is_hidden else "none that match"))
+        elif self.lists_writes:
+            lines.append(("to undo", "omit --all, to see each action with its command"))
+        elif changes.unattributed:
+            lines.append(("not listed", f"{pluralize(changes.unattributed, 'other write')} by controllers; see --all"))
+        if changes.actions and not (self.lists_writes or self.knows_cluster):
+            lines.append(("note", "to undo an action, add the cluster to its command with -i or --kubeconfig"))
+        return tuple(lines)

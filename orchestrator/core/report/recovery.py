@@ -5,6 +5,7 @@ The output, text or JSON, names objects and fields, but never contains their val
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
@@ -62,6 +63,7 @@ class RecoveryDocument(Document):
         cluster: The cluster into which the objects are written.
         written: The number of objects that were written, or null for a plan.
         cluster_check: A warning if the snapshot may come from another cluster. Otherwise it is empty.
+        delete_commands: For `--undo`, the commands that delete the objects that the action created.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -72,6 +74,7 @@ class RecoveryDocument(Document):
     objects: tuple[RecoveredObject, ...]
     cluster_check: str
     missing: tuple[MissingObject, ...]
+    delete_commands: tuple[str, ...] = ()
 
 
 _ACTION_LINES = {
@@ -97,7 +100,10 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
     for action, (label, template) in _ACTION_LINES.items():
         items = [item for item in recovery.items if item.action is action]
         if items:
-            yield label, template.format(pluralize(len(items), "object"))
+            if action is RecoveryAction.REPLACE and recovery.is_undo:
+                yield "change back", pluralize(len(items), "object")
+            else:
+                yield label, template.format(pluralize(len(items), "object"))
             listed = [item for item in items if item.reason or action is not RecoveryAction.SAME]
             yield from (("", line) for line in _item_lines(listed))
     yield from _changed_field_lines([item for item in recovery.items if item.action is RecoveryAction.CREATE])
@@ -129,7 +135,7 @@ def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, tuple[str,
         yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
     for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", (resource,)
-    if all(item.key.resource == NAMESPACES for item in recovery.items):
+    if recovery.items and not recovery.is_undo and all(item.key.resource == NAMESPACES for item in recovery.items):
         yield "what is in the namespace", tuple(word for item in recovery.items for word in ("-n", item.key.name))
 
 
@@ -203,6 +209,8 @@ class RecoveryResult(Summary):
 
     Attributes:
         options: The options with which a follow-up `recover` finds the same cluster, snapshot and moment.
+        created: The objects that an undone action created. They are left to the operator.
+        kubectl_options: The options with which kubectl reaches the same cluster.
     """
 
     snapshot: str
@@ -211,7 +219,19 @@ class RecoveryResult(Summary):
     outcome: RecoveryOutcome | None = None
     replay: ReplayFacts | None = None
     options: tuple[str, ...] = ()
+    created: tuple[ObjectKey, ...] = ()
+    kubectl_options: tuple[str, ...] = ()
     error: OrchestratorError | None = None
+
+    def delete_commands(self) -> tuple[str, ...]:
+        """Return a command for each namespace. Cluster-wide objects come last, because they may contain the others."""
+        by_namespace: dict[str, list[str]] = {}
+        for key in sorted(self.created, key=lambda key: not key.namespace):
+            by_namespace.setdefault(key.namespace, []).append(f"{kubectl_resource(key)}/{key.name}")
+        return tuple(
+            shlex.join(("kubectl", *self.kubectl_options, "delete", *(("-n", namespace) if namespace else ()), *names))
+            for namespace, names in by_namespace.items()
+        )
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
@@ -226,11 +246,16 @@ class RecoveryResult(Summary):
             for subject, step in self.follow_ups().items()
             for row in (("then", f"recover {subject}:"), ("", step.to_shell("")))
         ]
+        created = []
+        if self.created:
+            text = f"the action also created {pluralize(len(self.created), 'object')}; to delete what it created:"
+            created = [("not deleted", text), *(("", command) for command in self.delete_commands())]
         if self.outcome is None:
-            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *hints)
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *created, *hints)
         # If a dependency is missing, the error suggests the command.
-        return (*recovery_result_lines(self.plan, self.outcome), *(() if self.plan.missing_dependencies else hints))
+        hints = [] if self.plan.missing_dependencies else hints
+        return (*recovery_result_lines(self.plan, self.outcome), *created, *hints)
 
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
-        return document.model_copy(update={"replay": self.replay})
+        return document.model_copy(update={"replay": self.replay, "delete_commands": self.delete_commands()})

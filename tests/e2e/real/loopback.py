@@ -115,7 +115,7 @@ class ControlPlane:
     def _start_controllers(self, pki: Path) -> None:
         self._start(
             self.programs["kube-controller-manager"],
-            *(f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", f"--secure-port={self._manager_port}"),
+            *(f"--kubeconfig={self.kubeconfig}", f"--secure-port={self._manager_port}"),
             *("--bind-address=127.0.0.1", f"--root-ca-file={pki}/ca.crt", "--controllers=*"),
             f"--service-account-private-key-file={pki}/accounts.key",
         )

@@ -20,6 +20,7 @@ from tests.integration.cli.command import run_forked
 from tests.support.age_keys import make_age_key
 from tests.support.wal import (
     BASE_INDEX,
+    ApiServer,
     base_buckets,
     committed,
     deleted_shop,
@@ -69,12 +70,36 @@ def document(line):
     return printed
 
 
-def test_changes_lists_a_namespaces_deletion_with_a_point_that_undoes_it():
+def test_changes_shows_an_action_with_its_undo():
     out = run("changes --wal 'etcd data'").out
+    assert "revision 11, a deletion records no author\n  - namespace shop, with 2 objects\n" in out
+    assert printed_command("to undo", out.partition("revision 11,")[2]) == "recover --wal 'etcd data' --undo 11-11"
+
+
+@pytest.mark.parametrize(
+    ("kinds", "count"), [("cm,deploy", 4), ("configmaps.v1.", 4), ("all", 0), ("deploy.v1.apps", 0)]
+)
+def test_changes_reads_kinds_as_kubectl_does(kinds, count):
+    assert len(document(f"changes {kinds} --wal wal")["changes"]) == count
+
+
+def test_changes_refuses_an_unknown_kind():
+    assert 'did you mean "configmaps"?' in run("changes confgmaps --wal wal", USAGE).err
+
+
+def test_changes_refuses_since_if_the_times_are_unknown():
+    server = ApiServer()
+    server.save("configmaps/shop/prices")
+    write_files("timeless", wal_files(committed(numbered(server.requests, 1))))
+    assert "times are unknown" in run("changes --wal timeless --since 1h", REFUSED).err
+
+
+def test_changes_lists_a_namespaces_deletion_with_a_point_that_undoes_it():
+    out = run("changes --wal 'etcd data' --all").out
     assert re.search(r"11 +2030-01-31T14:02:00Z +deleted +namespaces shop, with 2 objects", out)
     assert "2030-01-31T14:00:00Z to 2030-01-31T14:03:02Z; revision 5 to 16" in out
     assert "kube-scheduler" not in out
-    undo = printed_command("to undo", out)
+    undo = document("changes --wal 'etcd data'")["changes"][-1]["undo"].removeprefix("orchestrator ")
     assert undo == "recover --wal 'etcd data' -n shop --at before:namespace/shop"
     listing = run(undo.replace("recover", "snapshot ls base.db configmaps"))
     assert "old" in listing.out
@@ -116,7 +141,7 @@ def test_compressed_and_encrypted_segments():
     replay = document(f"{REPLAY} --wal backups --at end --identity {identity}")["replay"]
     assert (replay["revision"], open_snapshot(Path("out.db")).facts.revision) == (16, 16)
     assert replay["end_note"].startswith("the archive ends here")
-    assert "--identity key" in printed_command("to undo", run("changes --wal backups --identity key").out)
+    assert "--identity key" in printed_command("to undo", run("changes --deleted --wal backups --identity key").out)
 
 
 def test_damaged_or_oversized_segment_is_a_wal_error(monkeypatch):

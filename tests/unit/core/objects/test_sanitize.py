@@ -39,7 +39,7 @@ def test_resource_is_resolved_by_any_of_its_names(typed: str, resource: str) -> 
 
 
 def test_unknown_resource_suggests_the_closest_name() -> None:
-    with pytest.raises(UsageError, match='no servcies; did you mean "services"'):
+    with pytest.raises(UsageError, match='"servcies"; did you mean "services"'):
         resolve_resource("servcies", KNOWN)
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from orchestrator.core.replay.changes import ChangeFilter, list_changes
-from orchestrator.core.report.changes import change_rows, change_summary_lines, changes_document
+from orchestrator.core.replay.changes import ChangeFilter, key_filter, list_changes
+from orchestrator.core.report.changes import ChangesResult, change_rows, changes_document, reach_lines
 from tests.support.wal import START_S, ApiServer, deleted_shop, infer, kubernetes_write, numbered
 
 
@@ -20,9 +20,9 @@ def test_lines():
         ("9", "2030-01-31T14:01:00Z", "updated", "configmaps shop/prices"),
         ("11", "2030-01-31T14:02:00Z", "deleted", "namespaces shop, with 2 objects"),
     ]
-    lines = dict(change_summary_lines(document))
+    lines = dict(reach_lines(document))
     assert lines["reaches"] == "2030-01-31T14:00:00Z to 2030-01-31T14:03:02Z; revision 5 to 16"
-    assert lines["to undo"] == "orchestrator recover -i 'my cluster.yml' -n shop --at before:namespace/shop"
+    assert document.changes[-1].undo == "orchestrator recover -i 'my cluster.yml' -n shop --at before:namespace/shop"
     assert "\x1b" not in lines["note"]
 
 
@@ -30,13 +30,13 @@ def test_lines():
     ("wanted", "revisions"),
     [
         ({"only_deleted": True}, [11]),
-        ({"resource": "cm"}, [7, 9, 12, 13]),
-        ({"resource": "configmap", "name": "prices", "only_deleted": True}, [13]),
+        ({"resources": ["configmaps"]}, [7, 9, 12, 13]),
+        ({"resources": ["configmaps"], "name": "prices", "only_deleted": True}, [13]),
         ({"namespace": "shop"}, [7, 9, 11]),
         ({"namespace": "other"}, []),
         ({"since_s": START_S + 30}, [9, 11]),
-        ({"resource": "leases"}, [5, 6, 8, 10, 15, 16]),
-        ({"resource": "widgets"}, []),
+        ({"resources": ["leases"]}, [5, 6, 8, 10, 15, 16]),
+        ({"resources": ["widgets"]}, []),
     ],
 )
 def test_filters(wanted, revisions):
@@ -45,9 +45,9 @@ def test_filters(wanted, revisions):
 
 def test_leases_and_events_are_kept_only_on_request():
     event = b"/registry/events/shop/a"
-    assert [ChangeFilter(resource).may_want(event) for resource in ("", "pods", "ev")] == [False, False, True]
-    assert ChangeFilter().may_want(b"/registry/pods/events/a")
-    assert ChangeFilter("masterleases").may_want(b"/registry/masterleases/10.0.0.1")
+    assert [key_filter(kinds)(event) for kinds in ("", "pods", "cm,ev")] == [False, False, True]
+    assert key_filter()(b"/registry/pods/events/a")
+    assert key_filter("masterleases")(b"/registry/masterleases/10.0.0.1")
 
 
 def test_graceful_deletion_is_one_change():
@@ -75,21 +75,11 @@ def test_log_without_revisions_or_times_suggests_no_invalid_point():
     document = document_of(infer(numbered(requests)), only_deleted=True)
     assert [change.undo.rpartition(" ")[2] for change in document.changes] == ["", "before:pods/web"]
     assert change_rows(document)[1] == ("?", "?", "deleted", "pods shop/web")
-    assert ("reaches", "times unknown; revisions unknown") in change_summary_lines(document)
+    assert ("reaches", "times unknown; revisions unknown") in reach_lines(document)
 
 
 def test_inexact_revision_is_marked_and_an_empty_list_says_so():
     server = deleted_shop()
     server.save("secrets/other/new")
     assert change_rows(document_of(server.infer()))[-1][0] == "~17"
-    assert ("changes", "none that match") in change_summary_lines(document_of(server.infer(), name="absent"))
-
-
-def test_summary_undoes_the_deployment_and_not_the_pods_that_followed_it():
-    server = ApiServer()
-    paths = ("deployments/shop/web", "replicasets/shop/web-1", "pods/shop/web-1-a")
-    for path in paths:
-        server.save(path)
-    for path in paths:
-        server.delete(path)
-    assert "deployments/web" in dict(change_summary_lines(document_of(server.infer())))["to undo"]
+    assert ("changes", "none that match") in ChangesResult(document_of(server.infer(), name="absent")).lines()

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
-from orchestrator.core.replay.reconstruction import LOST_VALUE, find_revision, state_entries
+from orchestrator.core.replay.reconstruction import LOST_VALUE, Past, as_bucket, find_moment, values_at_moments
 from orchestrator.core.replay.state import ReplayPosition, snapshot_buckets
 from orchestrator.errors import RefusedError, suggest_point
 from orchestrator.etcd.history import decode_version
@@ -30,16 +30,17 @@ BEFORE = {
 }
 
 
-def present(compacted):
-    server = deleted_shop()
+def present(compacted, server=None):
+    server = server or deleted_shop()
     server.requests.append(compact(compacted))
     replay = server.replay()
     return open_buckets(snapshot_buckets(replay, ReplayPosition(replay.index, server.revision)))
 
 
 def objects(snapshot, log, *points):
-    revision = find_revision(snapshot, log, points, b"/registry/")
-    keys = open_buckets({b"key": state_entries(snapshot, log, revision), b"meta": ()}).keys
+    past = Past(snapshot, log, b"/registry/")
+    stored = values_at_moments(past, [find_moment(past, point) for point in points])
+    keys = open_buckets({b"key": as_bucket(stored, 1), b"meta": ()}).keys
     versions = (decode_version(keys.buffer[start:end]) for start, end in keys.live_offsets())
     values = {version.key.decode().removeprefix("/registry/"): version.value for version in versions}
     return {path: value for path, value in values.items() if not path.startswith("leases/")}
@@ -69,7 +70,7 @@ def test_value_from_before_the_wal_is_lost_but_named(compacted):
 def test_time_and_revision(compacted, has_log):
     snapshot, log = present(compacted), deleted_shop().infer() if has_log else None
     prices = "configmaps/shop/prices"
-    assert objects(snapshot, log, AT_1401, SHOP, AtEnd())[prices] == sample_object(prices, b"cheap")
+    assert objects(snapshot, log, AT_1401)[prices] == sample_object(prices, b"cheap")
     assert prices not in objects(snapshot, log, AtRevision(6))
     assert list(objects(snapshot, log, AtEnd())) == ["namespaces/kube-system"]
 
@@ -98,3 +99,33 @@ def test_value_of_a_creation_that_met_an_older_object_is_not_recovered():
     replay = server.replay()
     snapshot = open_buckets(snapshot_buckets(replay, ReplayPosition(replay.index, server.revision)))
     assert objects(snapshot, server.infer(), BeforeDeletion("secret", "old", "shop"))["secrets/shop/old"] == LOST_VALUE
+
+
+@pytest.mark.parametrize("compacted", [2, 13])
+def test_each_name_is_read_just_before_its_own_deletion(compacted):
+    server = ApiServer()
+    for path in (
+        "namespaces/cart",
+        "namespaces/pay",
+        "configmaps/cart/conf",
+        "configmaps/pay/conf",
+        "configmaps/pay/gone",
+    ):
+        server.save(path)
+    server.save("namespaces/cart", is_marked=True)
+    server.delete("configmaps/cart/conf")
+    server.delete("namespaces/cart")
+    server.save("configmaps/pay/conf", b"newer")
+    server.save("configmaps/pay/added")
+    server.delete("configmaps/pay/gone")
+    server.save("namespaces/pay", is_marked=True)
+    for path in ("configmaps/pay/conf", "configmaps/pay/added", "namespaces/pay"):
+        server.delete(path)
+    points = BeforeDeletion("namespace", "cart"), BeforeDeletion("namespace", "pay")
+    found = objects(present(compacted, server), server.infer(), *points)
+    assert found["configmaps/pay/conf"] == sample_object("configmaps/pay/conf", b"newer")
+    assert {path for path in found if path.startswith("configmaps/")} == {
+        "configmaps/cart/conf",
+        "configmaps/pay/conf",
+        "configmaps/pay/added",
+    }

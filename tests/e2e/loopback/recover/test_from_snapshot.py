@@ -3,97 +3,24 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
 import ssl
 import subprocess
-import tempfile
 from base64 import b64encode
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
 
-import pytest
-
-from orchestrator.core.objects.differences import diff_fields
 from orchestrator.kubernetes.fields import CBOR_PREFIX
-from tests.e2e.lab.laptop import FinishedCommand, Laptop
-from tests.e2e.real.build import Versions, build_kubernetes
+from tests.e2e.lab.laptop import FinishedCommand
+from tests.e2e.loopback.recover.cluster import WORKFLOW, changes, create, get, orchestrator
 from tests.e2e.real.loopback import MANIFESTS, NAME, ControlPlane
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.support.ports import free_ports
 from tests.support.watching import started, wait_until
 
 MIN_KINDS = 30
-WORKFLOW = "flows.example.org/v1/Workflow"
-PASSWORD = "do-not-print-me"
-_SERVER_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
-_ASSIGNED = {
-    "PersistentVolume": {"spec.claimRef.resourceVersion", "spec.claimRef.uid"},
-    "Secret": {"data.token", "metadata.annotations.kubernetes.io/service-account.uid"},
-    "Job": {
-        "spec.selector.matchLabels.batch.kubernetes.io/controller-uid",
-        "spec.template.metadata.labels.batch.kubernetes.io/controller-uid",
-        "spec.template.metadata.labels.controller-uid",
-    },
-    "Pod": {"spec.containers", "spec.volumes"},
-    "Endpoints": {"metadata.annotations.endpoints.kubernetes.io/last-change-trigger-time"},
-}
-"""Fields that the cluster assigns itself, and that may differ when the object is recreated."""
-
-
-KEY = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
-_ENCRYPTION = f"""
-apiVersion: apiserver.config.k8s.io/v1
-kind: EncryptionConfiguration
-resources:
-- {{resources: [secrets], providers: [aescbc: {{keys: [{{name: one, secret: {KEY}}}]}}]}}
-- {{resources: [configmaps, namespaces], providers: [secretbox: {{keys: [{{name: two, secret: {KEY}}}]}}]}}
-- {{resources: [widgets.example.com], providers: [aesgcm: {{keys: [{{name: three, secret: {KEY}}}]}}]}}
-"""
-
-
-def create(plane: ControlPlane, kind: str, name: str, owner: Any = None, namespace: str = "shop", **parts: Any) -> Any:
-    """Create an object, controlled by ``owner``, and return it."""
-    metadata: dict[str, Any] = {"name": name, "namespace": namespace}
-    if owner:
-        reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "controller": True}
-        metadata["ownerReferences"] = [reference | {part: owner["metadata"][part] for part in ("name", "uid")}]
-    version, _, kind = kind.rpartition("/")
-    value = {"apiVersion": version or "v1", "kind": kind, "metadata": metadata, **parts}
-    return json.loads(plane.kubectl("create", "--filename=-", "--output=json", stdin=json.dumps(value)))
-
-
-def get(plane: ControlPlane, what: str, namespace: str = "shop") -> Any:
-    output = plane.kubectl("get", what, f"--namespace={namespace}", "--output=json", "--ignore-not-found")
-    return json.loads(output) if output else None
-
-
-def _run_operator(plane: ControlPlane) -> None:
-    """Create the owner chain that an operator would: database -> instance -> its Secret and its settings."""
-    plane.kubectl("apply", f"--filename={MANIFESTS}/operator.yml")
-    plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
-    database = create(plane, WORKFLOW, "database", spec={"ratio": 0.5, "text": "é"}, status={"phase": "Running"})
-    instance = create(plane, "example.com/v1/Widget", "instance", database, spec={"size": 1})
-    create(plane, "Secret", "sealed", instance, stringData={"password": PASSWORD})
-    create(plane, "ConfigMap", "settings", instance)
-    create(plane, "ServiceAccount", "builder", secrets=[{"name": "sealed"}])
-
-
-@pytest.fixture(scope="module")
-def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A cluster with the namespace `shop`, and a snapshot of it. It uses each kind of key, and stores CBOR."""
-    folder = tmp_path_factory.mktemp("plane")
-    (folder / "encryption.yml").write_text(_ENCRYPTION)
-    options = (f"--encryption-provider-config={folder}/encryption.yml", "--feature-gates=CBORServingAndStorage=true")
-    with ControlPlane(folder, build_kubernetes(Versions()), *options) as plane:
-        plane.create_shop()
-        _run_operator(plane)
-        plane.snapshot(plane.folder / "snapshot.db")
-        yield plane
 
 
 def recover(
@@ -101,50 +28,6 @@ def recover(
 ) -> FinishedCommand:
     options = ("--kubeconfig", str(kubeconfig or plane.kubeconfig), "--snapshot", str(plane.folder / snapshot))
     return orchestrator(plane, "recover", *options, f"--encryption-config={plane.folder}/encryption.yml", *words)
-
-
-def orchestrator(plane: ControlPlane, *words: str | Path) -> FinishedCommand:
-    """Run the product with kubectl on its PATH. Assert that its output and files contain no key or password."""
-    path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
-    home = Path(tempfile.mkdtemp(dir=plane.folder))
-    ended = Laptop(home, None, path).run(*words)
-    written = ended.err + "".join(
-        file.read_text(errors="replace") for file in home.rglob("*") if file.is_file() and file.name != "out"
-    )
-    secrets = (KEY, PASSWORD, b64encode(PASSWORD.encode()).decode())
-    assert not [
-        secret for secret in secrets if secret in written or (secret in ended.out and "--show-secrets" not in words)
-    ]
-    return ended
-
-
-def changes(before: dict[str, Any], after: dict[str, Any]) -> dict[str, set[str]]:
-    """Return the differences between two cluster states, ignoring the fields that the cluster assigns."""
-    changed = {}
-    for key in before.keys() | after.keys():
-        kind, namespace, name = key.split("/", 2)
-        old, new = before.get(key), after.get(key)
-        if old is None or new is None:
-            changed[key] = {"missing" if new is None else "new"}
-        elif paths := {
-            difference.path
-            for difference in diff_fields(_comparable(old), _comparable(new))
-            if not _is_assigned(kind, difference.path)
-        }:
-            changed[key] = paths
-        elif namespace != "shop" and name != "shop" and old["metadata"]["uid"] != new["metadata"]["uid"]:
-            changed[key] = {"another object of that name"}
-    return changed
-
-
-def _is_assigned(kind: str, path: str) -> bool:
-    return path.startswith(tuple(_ASSIGNED.get(kind, ())))
-
-
-def _comparable(value: dict[str, Any]) -> dict[str, Any]:
-    metadata = {name: item for name, item in value["metadata"].items() if name not in _SERVER_METADATA}
-    metadata["ownerReferences"] = [{**owner, "uid": None} for owner in metadata.get("ownerReferences", ())]
-    return {**value, "metadata": metadata, "status": None}
 
 
 def _has_generated_name(key: str) -> bool:

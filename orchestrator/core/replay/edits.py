@@ -1,0 +1,181 @@
+"""Describe each write of a WAL as an edit of an object: what it replaced, who made it, and whether a controller did."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from orchestrator.core.objects.authors import CONTROL_PLANE_MANAGERS, Author, find_author, managers_of
+from orchestrator.core.objects.differences import without_bookkeeping
+from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
+from orchestrator.core.replay.inference import InferredLog, LoggedWrite
+from orchestrator.core.replay.reconstruction import history_entries
+from orchestrator.etcd.history import KeyVersion, decode_version
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
+from orchestrator.kubernetes.schema import Schema
+
+Json = Any
+Object = Mapping[str, Json]
+
+_MAINTAINED_BY_CONTROLLERS = frozenset(
+    (
+        *("certificatesigningrequests", "controllerrevisions", "csinodes", "csistoragecapacities", "endpoints"),
+        *("endpointslices", "ipaddresses", "replicasets", "resourceslices", "volumeattachments"),
+    )
+)
+"""Resources whose objects a controller creates and deletes, unless their field managers show otherwise."""
+_AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged"
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectReader:
+    schema: Schema
+    decrypt: Decrypt = without_keys
+
+    def read(self, value: bytes | None, etcd_key: bytes) -> Object | None:
+        """Return the object, or None if there is no value, or it cannot be decrypted or decoded."""
+        if not value:
+            return None
+        try:
+            decoded, _ = self.schema.decode(self.decrypt(value, etcd_key))
+        except ObjectError:
+            return None
+        return decoded if isinstance(decoded.get("metadata"), dict) else None
+
+
+@dataclass(frozen=True, slots=True)
+class Edit:
+    """One write of one object. A deletion that takes several writes is its first; the others are by controllers.
+
+    Attributes:
+        old: The stored value that the write replaced; None for a creation, and if no source has it.
+        is_by_controller: Whether the cluster made the write by itself.
+        is_substantial: False for an update that changed only the status, or continued a deletion.
+        owners: The UIDs of the object's owners.
+        release: The namespace and the name of the Helm release that the object belongs to.
+        release_status: If the object is Helm's record of that release, its status.
+    """
+
+    key: ObjectKey
+    verb: ChangeVerb
+    write: LoggedWrite = field(repr=False)
+    old: bytes | None = field(repr=False)
+    author: Author = Author()  # noqa: RUF009 - immutable
+    is_by_controller: bool = False
+    is_substantial: bool = True
+    uid: str = ""
+    owners: tuple[str, ...] = ()
+    release: tuple[str, str] | None = None
+    release_status: str = ""
+
+    @property
+    def revision(self) -> int:
+        return self.write.revision
+
+    @property
+    def lacks_old(self) -> bool:
+        return self.old is None and self.verb is not ChangeVerb.CREATED
+
+
+def earlier_values(log: InferredLog, snapshots: Sequence[ParsedSnapshot]) -> dict[bytes, bytes]:
+    """Return the value that each key had before its first write in the WAL, if one of the snapshots has it."""
+    first_writes: dict[bytes, tuple[int, int]] = {}
+    for write in log.writes() if snapshots else ():
+        first_writes.setdefault(write.key, (0, 0) if write.is_creation else (write.revision, write.expected))
+    values = {}
+    for snapshot in snapshots:
+        before: dict[bytes, KeyVersion] = {}
+        for key, entry in history_entries(snapshot):
+            if key in first_writes and (version := decode_version(entry)).mod_revision < first_writes[key][0]:
+                before[key] = version
+        # Kubernetes' requests name the revision that they replace. For others, no write may fall between the two.
+        reaches_wal = snapshot.facts.revision >= log.first_revision - 1
+        for key, version in before.items():
+            expected = first_writes[key][1]
+            if version.value and (version.mod_revision == expected if expected else reaches_wal):
+                values[key] = version.value
+    return values
+
+
+def find_edits(
+    writes: Iterable[LoggedWrite], prefix: bytes, reader: ObjectReader, earlier: Mapping[bytes, bytes], first: int = 0
+) -> Iterator[Edit]:
+    """Yield the edits from the revision ``first`` on. Decoding takes most of the time, so earlier ones are skipped.
+
+    The exception is the deletion of a namespace or a CRD, which explains the deletions that follow it.
+    """
+    values: dict[bytes, bytes | None] = dict(earlier)
+    for write in writes:
+        if write.is_doubtful:
+            continue
+        key = parse_key(prefix, write.key)
+        old, values[write.key] = None if write.is_creation else values.get(write.key), write.value
+        if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
+            yield _describe(key, write, old, reader)
+
+
+def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
+    before, after = reader.read(old, write.key), reader.read(write.value, write.key)
+    plain = reader.decrypt(write.value, write.key) if write.value else b""
+    author, is_substantial = Author(), True
+    if write.value is None or is_being_deleted(plain):
+        verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
+        is_substantial = not (before and before["metadata"].get("deletionTimestamp"))
+        if old is None and plain:  # the write that sets the deletion timestamp has the whole object
+            old = without_deletion_mark(plain)
+    else:
+        verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED
+        if after:
+            author = find_author({} if write.is_creation else before, after, (write.time_s, write.until_s))
+            is_substantial = _content(before) != _content(after) if before else not author.wrote_status
+    value = after or before or {"metadata": {}}
+    references = [owner for owner in value["metadata"].get("ownerReferences") or () if isinstance(owner, Mapping)]
+    is_owned = any(owner.get("controller") for owner in references) and not author.name.startswith("kubectl")
+    is_by_controller = is_owned or author.name in CONTROL_PLANE_MANAGERS or _is_automatic(key, verb, value)
+    return Edit(
+        key,
+        verb,
+        write,
+        old,
+        author,
+        is_by_controller or not is_substantial,
+        is_substantial,
+        str(value["metadata"].get("uid") or ""),
+        tuple(str(owner.get("uid")) for owner in references),
+        *_helm_release(key, value),
+    )
+
+
+def _content(value: Object) -> Object:
+    return {name: part for name, part in without_bookkeeping(value).items() if name != "status"}
+
+
+def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
+    """Return whether the cluster makes such a write by itself, although nothing in the object says so."""
+    if key.resource in ROUTINE_RESOURCES or _AUTOMATIC_API_SERVICE in _texts(value, "labels"):
+        return True
+    if key.resource in _MAINTAINED_BY_CONTROLLERS:
+        return managers_of(value) <= CONTROL_PLANE_MANAGERS
+    if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the disk
+        policy, phase = (value.get("spec") or {}).get("persistentVolumeReclaimPolicy"), value.get("status") or {}
+        return (policy, phase.get("phase")) == ("Delete", "Released")
+    is_default_account = (key.resource, key.name) == ("serviceaccounts", "default")
+    return is_default_account and verb is ChangeVerb.CREATED and not managers_of(value)
+
+
+def _helm_release(key: ObjectKey, value: Object) -> tuple[tuple[str, str] | None, str]:
+    """Source: helm/helm pkg/storage/driver/secrets.go and pkg/action/validate.go."""
+    labels, annotations = _texts(value, "labels"), _texts(value, "annotations")
+    if labels.get("owner") == "helm" and key.name.startswith("sh.helm.release."):
+        return (key.namespace, str(labels.get("name"))), str(labels.get("status"))
+    if name := annotations.get("meta.helm.sh/release-name"):
+        return (str(annotations.get("meta.helm.sh/release-namespace")), str(name)), ""
+    return None, ""
+
+
+def _texts(value: Object, part: str) -> Mapping[str, Json]:
+    texts = value["metadata"].get(part)
+    return texts if isinstance(texts, Mapping) else {}

@@ -1,0 +1,181 @@
+"""Writes are grouped into actions, and an undo covers one whole action."""
+
+import json
+from base64 import b64encode
+
+import pytest
+
+from orchestrator.core.replay.actions import ActionFinder, listed_edits
+from orchestrator.core.replay.changes import ChangeFilter
+from orchestrator.core.replay.edits import ObjectReader, find_edits
+from orchestrator.core.replay.reconstruction import LOST_VALUE
+from orchestrator.core.replay.undo import RevisionRange, parse_range, plan_undo
+from orchestrator.core.report.actions import ActionFormat, action_lines
+from orchestrator.errors import RefusedError, UsageError
+from orchestrator.kubernetes.schema import Schema
+from tests.support.wal import ApiServer
+
+READER = ObjectReader(Schema({}, {}))
+APPLY, CONTROLLERS = "kubectl-client-side-apply", "kube-controller-manager"
+RELEASE = {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "pay"}
+
+
+class Cluster(ApiServer):
+    """An API server that stores JSON. The writer of an object owns its data and its labels."""
+
+    def __init__(self, values=()):
+        super().__init__(values)
+        self.seconds = 0
+        self.pause()
+
+    def pause(self, seconds=4):
+        for self.seconds in range(self.seconds + 2, self.seconds + seconds + 1, 2):  # noqa: B020
+            self.renew(self.seconds)
+
+    def put(self, path, manager=APPLY, data=None, owner="", **metadata):
+        fields = {"f:data": {f"f:{name}": {} for name in data or ()}, "f:metadata": {"f:labels": {"f:status": {}}}}
+        metadata |= {"name": path.rpartition("/")[2], "uid": path}
+        metadata["managedFields"] = [{"manager": manager, "fieldsV1": fields}]
+        metadata["ownerReferences"] = [{"uid": owner, "controller": True}] if owner else []
+        value = {"apiVersion": "v1", "kind": "Any", "metadata": metadata, "data": data or {}}
+        return self.write(path, json.dumps(value).encode())
+
+    def record(self, status, version=1):
+        labels = {"owner": "helm", "name": "web", "status": status}
+        return self.put(f"secrets/pay/sh.helm.release.v1.web.v{version}", "helm", labels=labels)
+
+    def found(self, first=0):
+        self.pause()
+        return ActionFinder(first=first).add_all(find_edits(self.infer().writes(), b"/registry/", READER, {}, first))
+
+    def lines(self, **style):
+        entries = [
+            ActionFormat(READER, **style).entry(one, listed_edits(one, ChangeFilter())) for one in self.found().actions
+        ]
+        return [list(action_lines(entry)) for entry in entries]
+
+    def undo(self, first, last):
+        return plan_undo(self.found(first), RevisionRange(first, last), self.infer(), READER)
+
+    def undo_last(self):
+        return self.undo(*(edit.revision for edit in self.found().actions[-1].span))
+
+
+def names(keys):
+    return sorted(key.name for key in keys)
+
+
+def test_action_lists_the_authors_changes_and_counts_those_of_controllers():
+    cluster = Cluster()
+    cluster.put("deployments/pay/web", data={"image": "1.4"})
+    cluster.pause()
+    first = cluster.put("deployments/pay/web", data={"image": "1.5"})
+    cluster.put("replicasets/pay/web-2", CONTROLLERS, owner="deployments/pay/web")
+    cluster.put("pods/pay/web-2-a", CONTROLLERS, owner="replicasets/pay/web-2")
+    last = cluster.put("configmaps/pay/conf")
+    assert cluster.lines()[-1] == [
+        f"2030-01-31T14:00:08Z  revisions {first}-{last}, by {APPLY}",
+        "  ~ deployment pay/web  data.image: 1.4 -> 1.5",
+        "  + configmap pay/conf",
+        "  2 writes by controllers followed",
+        f"  to undo  orchestrator recover --undo {first}-{last}",
+    ]
+
+
+def test_author_is_not_guessed():
+    cluster = Cluster()
+    cluster.put("configmaps/pay/conf", data={"kept": "1", "removed": "2"})
+    cluster.pause()
+    cluster.put("configmaps/pay/conf", data={"kept": "1"})
+    cluster.pause()
+    cluster.delete("configmaps/pay/conf")
+    headings = [lines[0].partition(", ")[2] for lines in cluster.lines()]
+    assert headings == [f"by {APPLY}", "no author is recorded", "a deletion records no author"]
+
+
+@pytest.mark.parametrize("write_yaml", [None, lambda value: json.dumps(value, indent=0)])
+def test_secrets_values_are_shown_only_on_request(write_yaml):
+    cluster, values = Cluster(), [b64encode(text).decode() for text in (b"old-password", b"new-password")]
+    for value in values:
+        cluster.put("secrets/pay/db", data={"password": value, "user": "YQ=="}, annotations={"copy": value})
+    cluster.delete("secrets/pay/db")
+    hidden, shown = (str(cluster.lines(write_yaml=write_yaml, show_secrets=shows)) for shows in (False, True))
+    assert [value in text for text in (hidden, shown) for value in values] == [False, False, True, True]
+    assert "password" in hidden
+
+
+def test_deletions_in_a_row_are_one_action_until_a_pause_or_another_command():
+    cluster = Cluster()
+    for name in "abcd":
+        cluster.put(f"configmaps/pay/{name}")
+    cluster.delete("configmaps/pay/a")
+    cluster.put("configmaps/pay/of-an-operator", "argocd-controller")
+    cluster.delete("configmaps/pay/b")
+    cluster.put("configmaps/pay/typed", "kubectl-create")
+    cluster.delete("configmaps/pay/c")
+    cluster.pause()
+    cluster.delete("configmaps/pay/d")
+    assert [names(action.keys) for action in cluster.found().actions if not action.author] == [["a", "b"], ["c"], ["d"]]
+
+
+def test_undo_of_a_crd_has_its_objects_but_nothing_that_ran_beside_it():
+    cluster, crd = Cluster(), "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"
+    for path in (crd, "example.com/widgets/pay/a", "example.com/widgets/pay/b", "configmaps/pay/conf"):
+        cluster.put(path)
+    cluster.pause()
+    first = cluster.put(crd, deletionTimestamp="2030-01-31T14:00:08Z")
+    cluster.delete("example.com/widgets/pay/a")
+    cluster.put("configmaps/pay/conf", "argocd-controller", {"mode": "test"})
+    cluster.pause(60)
+    cluster.delete("example.com/widgets/pay/b")
+    cluster.delete(crd)
+    assert names(cluster.undo(first, first).targets) == ["a", "b", "widgets.example.com"]
+
+
+def test_helm_uninstall_is_one_action_although_helm_waits():
+    cluster = Cluster()
+    cluster.record("pending-install")
+    cluster.put("deployments/pay/web", "helm", annotations=RELEASE)
+    cluster.record("deployed")
+    cluster.record("uninstalling")
+    cluster.pause(30)
+    cluster.delete("deployments/pay/web")
+    cluster.pause(30)
+    cluster.delete("secrets/pay/sh.helm.release.v1.web.v1")
+    undo = cluster.undo_last()
+    assert names(undo.targets) == ["sh.helm.release.v1.web.v1", "web"]
+    assert b'"deployed"' in undo.earlier[b"/registry/secrets/pay/sh.helm.release.v1.web.v1"]
+
+
+def test_undo_tells_later_changes_created_objects_and_lost_values_apart():
+    cluster = Cluster([(b"/registry/configmaps/pay/ancient", b"{}")])
+    for name in ("again", "back", "once"):
+        cluster.put(f"configmaps/pay/{name}", data={"mode": "live"})
+    cluster.pause()
+    revisions = [
+        cluster.put(f"configmaps/pay/{name}", data={"mode": "test"}) for name in ("again", "back", "new", "once")
+    ]
+    later = cluster.put("configmaps/pay/again", "kubectl-edit", {"mode": "other"})
+    for mode in ("other", "test"):
+        cluster.put("configmaps/pay/back", "kubectl-edit", {"mode": mode})
+    cluster.delete("configmaps/pay/ancient")
+    undo = cluster.undo(revisions[0], revisions[-1])
+    assert {key.name: target.later_edit for key, target in undo.targets.items()} == {
+        "again": f"updated later, at revision {later} by kubectl-edit",
+        "back": "",
+        "once": "",
+    }
+    assert names(undo.created) == ["new"]
+    assert cluster.undo_last().earlier == {b"/registry/configmaps/pay/ancient": LOST_VALUE}
+
+
+@pytest.mark.parametrize(("revisions", "reason"), [((2, 3), "only controllers wrote"), ((3, 99), "outside the WAL")])
+def test_range_without_an_action_is_refused(revisions, reason):
+    with pytest.raises(RefusedError, match=reason):
+        Cluster().undo(*revisions)
+
+
+@pytest.mark.parametrize("text", ["", "9-5", "0", "5-", "a-b", "5-6-7", "9" * 5000])
+def test_invalid_range_is_refused(text):
+    with pytest.raises(UsageError, match="FIRST-LAST"):
+        parse_range(text)
