@@ -58,7 +58,6 @@ class ClusterDiscovery:
     """The result of discovering a cluster.
 
     Attributes:
-        draft: The draft of the inventory.
         unreachable: For each host of the draft that cannot be reached yet, the reason.
         unknown: What could not be determined, each in the form "WHAT: WHY", and printed after the label "unknown".
     """

@@ -1,10 +1,7 @@
 """The commands that undo or close a run: `abort`, `rollback`, `finish` and `unlock`.
 
-A run is the execution of one plan, such as a restore. Until it is complete, it has a claim on each master: a file that
-keeps other runs out.
-
-Each of the four commands is called an undo here. An undo is itself a run, and its plan is shown before it is executed.
-It first fences its target run, which means that the hosts start no further step of that run.
+Each of the four is called an undo here. An undo is itself a run, and its plan is shown before it is executed. It first
+fences its target run, which means that the hosts start no further step of that run.
 """
 
 from __future__ import annotations

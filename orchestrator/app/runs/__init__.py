@@ -1,1 +1,1 @@
-"""Execute, resume and report runs. A run is the execution of one plan."""
+"""Execute, resume and report runs."""

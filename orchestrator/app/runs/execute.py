@@ -1,8 +1,7 @@
 """Execute a plan, for commands such as `restore`, `apply`, `resume` and `restart-workers`.
 
-A run is the execution of one plan, and an attempt is one process that works on a run. A run needs several attempts if
-it is interrupted and resumed. Each attempt logs its events in the journal, a file on the laptop. It also sends
-heartbeats to the masters, so that other laptops do not take the run over.
+A run needs several attempts if it is interrupted and resumed. Each attempt logs its events in the journal, a file on
+the laptop. It also sends heartbeats to the masters, so that other laptops do not take the run over.
 """
 
 from __future__ import annotations

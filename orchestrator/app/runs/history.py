@@ -1,14 +1,6 @@
 """Read the state and the plan of a run from its hosts, for `status`, `resume` and the undo commands.
 
-A run is the execution of one plan, and an attempt is one process that works on a run. A run leaves these on its hosts:
-
-- A claim: the file that reserves a host for the run. The current attempt keeps it fresh with a heartbeat. A run that
-  still has claims is called open.
-- A hold: the systemd drop-ins that keep the stopped services down.
-- Markers: the files that record the start and the result of each step.
-
-This module changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which
-plan counts.
+This changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which counts.
 """
 
 from __future__ import annotations
@@ -114,7 +106,6 @@ class RunState:
     """The state of one run, as recorded by the marker files on its hosts.
 
     Attributes:
-        run: The id of the run.
         claims: The run's claims, by master.
         records: The steps that each host has recorded, with their results.
         attempts: For each master, the name of the newest attempt that has registered there.
@@ -135,7 +126,6 @@ class RunState:
 
     @property
     def newest_attempt(self) -> int:
-        """The number of the newest attempt."""
         return attempt_number(self.newest_name)
 
     @property

@@ -1,7 +1,4 @@
-"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing.
-
-A run is the execution of one plan. It is open for as long as it keeps the masters reserved.
-"""
+"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing."""
 
 from __future__ import annotations
 

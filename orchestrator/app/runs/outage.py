@@ -1,8 +1,4 @@
-"""Find the components that runs have stopped and not restarted, so that every command can report them on exit.
-
-A run is the execution of one plan. Two things on a host show that a run is unfinished there. A claim is the file that
-reserves the host for the run. A hold is the set of systemd drop-ins that keep the stopped services down.
-"""
+"""Find the components that runs have stopped and not restarted, so that every command can report them on exit."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Write the report of a run or a rehearsal as JSON, HTML and Markdown.
-
-A run is the execution of one plan, and an attempt is one process that works on a run. A run's report is stored next to
-its journal, which is the laptop's log of the run's events.
-"""
+"""Write the report of a run or a rehearsal as JSON, HTML and Markdown, next to the run's journal."""
 
 from __future__ import annotations
 

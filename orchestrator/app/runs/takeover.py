@@ -1,7 +1,6 @@
 """Take over an unfinished run in order to resume it, undo it, or replace it with a new restore.
 
-A run is the execution of one plan. It reserves each master with a claim file, which the executing process keeps fresh
-with a heartbeat. A takeover is allowed once that process has exited or its heartbeat is stale.
+A takeover is allowed once the run's process has exited, or the heartbeat in its claims is stale.
 """
 
 from __future__ import annotations

@@ -42,7 +42,6 @@ class Cluster:
         stop: Whether the operator has asked the command to stop.
         fingerprint: Returns the fingerprint of a host's SSH key.
         public_key: Returns a host's public SSH key.
-        ssh_port: Returns a host's SSH port.
         create_distributor: Creates the adapter for master-to-master transfers, given the links and a rate limit.
         late: The masters that `resume --late` skips temporarily. They are not contacted, and catch up afterwards.
         log_in: Opens connections to further hosts.

@@ -1,8 +1,4 @@
-"""The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs.
-
-A run is the execution of one plan, and an attempt is one process that works on a run. The laptop is the machine that
-runs `orchestrator`.
-"""
+"""The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs."""
 
 from __future__ import annotations
 
@@ -42,7 +38,6 @@ def cluster_directory(cluster: str) -> Path:
 
 
 def local_run_directory(cluster: str, run: str) -> Path:
-    """Return a run's directory on the laptop."""
     return cluster_directory(cluster) / run
 
 

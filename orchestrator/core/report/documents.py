@@ -1,8 +1,4 @@
-"""The JSON documents about clusters and runs. The `schema` command derives their JSON Schemas from these types.
-
-A run is the execution of one plan, and a field named ``run`` holds its id. An attempt is one process that works on a
-run; a resumed run has several attempts.
-"""
+"""The JSON documents about clusters and runs. The `schema` command derives their JSON Schemas from these types."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Render the reports of runs and rehearsals: as HTML for a browser, and as Markdown for a ticket.
 
-A run is the execution of a plan, and an attempt is one process that works on a run. A rehearsal is a trial restore
-into a temporary etcd.
+A rehearsal is a trial restore into a temporary etcd.
 
 The HTML page is a single file without scripts, fonts or links. Jinja escapes all text that came from the hosts.
 """

@@ -1,7 +1,7 @@
 """Lines and phrases that describe a plan to the operator. `adapters/screen` draws the lines.
 
-Everything shown is derived from the plan itself, so the description matches what will run. A run is the execution of
-the plan. The old data is the etcd data from before the run, which each master renames and keeps.
+Everything shown is derived from the plan itself, so the description matches what will run. The old data is the etcd
+data from before the run, which each master renames and keeps.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The summary that is printed at the end of a run (the execution of a plan). `adapters/screen` draws it.
-
-An attempt is one process that works on a run. The proof consists of the hashes that show that every etcd member has the
-right data.
-"""
+"""The summary that is printed at the end of a run. `adapters/screen` draws it."""
 
 from __future__ import annotations
 

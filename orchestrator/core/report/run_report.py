@@ -1,7 +1,7 @@
 """The stored report of a run: one JSON document, from which the HTML and Markdown pages are rendered.
 
-A run is the execution of a plan, and an attempt is one process that works on the run. The report is written at the end
-of every attempt and covers all attempts. It is built from the plan, the run's events and the run's result.
+The report is written at the end of every attempt and covers all attempts. It is built from the plan, the run's events
+and the run's result.
 """
 
 from __future__ import annotations

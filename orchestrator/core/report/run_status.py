@@ -1,8 +1,4 @@
-"""The status of a run as text: a one-sentence summary, the commands to run next, and who has reserved the hosts.
-
-A run is the execution of a plan, and an attempt is one process that works on the run. A claim is the file with which an
-attempt reserves, or holds, a host. Markers are the files in which a host records the start and result of each step.
-"""
+"""The status of a run as text: a one-sentence summary, the commands to run next, and who has reserved the hosts."""
 
 from __future__ import annotations
 

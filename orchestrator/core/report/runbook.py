@@ -46,7 +46,6 @@ class CommandBlock:
 
     Attributes:
         machines: The machines on which to type the commands.
-        lines: The commands.
         expected_output: The text with which the output must end on each machine.
         instruction: The text that introduces the block.
         is_barrier: Whether all machines must show the expected output before the operator continues.
@@ -67,7 +66,6 @@ class RunbookSection:
         heading: The number and the name of the phase, such as `5/12 stop`.
         title: What the phase does.
         note: A remark on the phase. It may be empty.
-        no_return: Whether this phase is the point of no return.
         steps: The name and the title of each step.
         blocks: The commands to type.
     """

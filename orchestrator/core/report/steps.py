@@ -1,8 +1,4 @@
-"""Lines and table rows that describe the steps and probes of a plan, and the exact commands that they run.
-
-A step is one action on one host. A probe is a read-only check that consists of queries to hosts. A barrier is the probe
-that must pass before the next phase starts.
-"""
+"""Lines and table rows that describe the steps and probes of a plan, and the exact commands that they run."""
 
 from __future__ import annotations
 
