@@ -1,4 +1,4 @@
-"""The errors that a command can fail with, and their exit codes. This module imports nothing from the package.
+"""The errors that a command can fail with, and their exit codes.
 
 OrchestratorError                      1   failed, nothing changed on any host
 ├── RefusedError                       3   a check blocked the command
@@ -14,10 +14,22 @@ OrchestratorError                      1   failed, nothing changed on any host
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
+
+from orchestrator.command_line import (
+    WITHOUT_INVENTORY,
+    inherited_options,
+    is_same_command,
+    typed_inventory,
+    with_options,
+)
+
+_PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
+"""The address of a snapshot that came through a pipe, which no later command can read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,28 +46,30 @@ class NextStep:
 
     words: tuple[str, ...]
     kind: Literal["program", "ours", "again"]
-    replaced_option: str = ""  # a retry drops this option and its value from the typed arguments
     replaced_value: tuple[str, str] = ("", "")  # a retry has the second value wherever the first was typed
 
     def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
-        """Return the command as a shell line. Return an empty string if it needs an inventory but has none.
+        """Return the command as a shell line, or an empty string if it could not run.
 
-        ``typed`` holds the arguments of the command that failed.
+        ``typed`` holds the arguments of the command that makes the suggestion.
         """
+        if self.kind == "program":  # its name is not quoted: it may be a shell variable
+            return f"{self.words[0]} {shlex.join(self.words[1:])}"
+        arguments = self._arguments(inventory, typed)
+        return shlex.join(("orchestrator", *arguments)) if arguments else ""
+
+    def repeats(self, inventory: str, typed: Sequence[str]) -> bool:
+        return self.kind != "program" and is_same_command(self._arguments(inventory, typed) or (), typed)
+
+    def _arguments(self, inventory: str, typed: Sequence[str]) -> list[str] | None:
         if self.kind == "again":
-            kept = _with_value(_without_option(typed, self.replaced_option), *self.replaced_value)
-            return shlex.join(("orchestrator", *kept, *self.words))
-        program, *words = self.words  # an external command's name is not quoted: it may be a shell variable
-        if self.kind == "program":
-            return f"{program} {shlex.join(words)}"
-        return shlex.join(("orchestrator", *program.split(), "-i", inventory, *words)) if inventory else ""
-
-
-def _without_option(words: Sequence[str], option: str) -> Sequence[str]:
-    if not option:
-        return words
-    pairs = zip(("", *words), words, strict=False)
-    return [word for previous, word in pairs if option not in (previous, word.partition("=")[0])]
+            return with_options(_with_value(typed, *self.replaced_value), self.words)
+        command, *words = self.words
+        inventory = inventory or typed_inventory(typed)
+        if (not inventory and command not in WITHOUT_INVENTORY) or any(map(_PIPE.fullmatch, words)):
+            return None
+        inventory_option = ("-i", inventory) if inventory and command != "apply" else ()  # a plan has its own
+        return [*command.split(), *inventory_option, *inherited_options(command, words, typed), *words]
 
 
 def _with_value(words: Sequence[str], old: str, new: str) -> list[str]:
@@ -73,13 +87,13 @@ def suggest_command(command: str, *words: str) -> NextStep:
 
 
 def suggest_retry(*options: str) -> NextStep:
-    """Return a suggestion to repeat the command that failed, with these options added."""
+    """Return a suggestion to repeat the command that failed, with these options added or replaced."""
     return NextStep(options, "again")
 
 
 def suggest_point(revision: int) -> NextStep:
     """Return a suggestion to repeat the command that failed, with this revision as the value of `--at`."""
-    return NextStep(("--at", str(revision)), "again", replaced_option="--at")
+    return suggest_retry("--at", str(revision))
 
 
 class OrchestratorError(Exception):
@@ -89,22 +103,33 @@ class OrchestratorError(Exception):
         message: What failed, where and why. If no command can fix the problem, the message also says what to do.
         details: The path of a file on the laptop with more information, or an empty string.
         down: For each host, the components that a run has stopped and not restarted. None if this is not yet known.
+        is_lasting: Whether the same command fails again until someone removes the cause. Each class has a default.
     """
 
     exit_code = 1
+    is_lasting = False
 
-    def __init__(self, message: str, next_step: NextStep | None = None) -> None:
+    def __init__(self, message: str, next_step: NextStep | None = None, *, is_lasting: bool | None = None) -> None:
         super().__init__(message)
+        if is_lasting is not None:
+            self.is_lasting = is_lasting
         self.message = message
         self.next_step = next_step
         self.details = ""
         self.down: Mapping[str, Sequence[str]] | None = None
+
+    def next_command(self, inventory: str, typed: Sequence[str]) -> str:
+        """Return the suggested shell line, if any. A lasting error never suggests the ``typed`` command again."""
+        if self.next_step is None or (self.is_lasting and self.next_step.repeats(inventory, typed)):
+            return ""
+        return self.next_step.to_shell(inventory, typed)
 
 
 class RefusedError(OrchestratorError):
     """A check blocked the command, and nothing was changed."""
 
     exit_code = 3
+    is_lasting = True
 
 
 class UnreachableError(OrchestratorError):
@@ -117,6 +142,7 @@ class NotConfirmedError(OrchestratorError):
     """The operator did not confirm, or the saved plan does not match the cluster any more."""
 
     exit_code = 5
+    is_lasting = True
 
 
 class HaltedError(OrchestratorError):
@@ -135,6 +161,7 @@ class LoginError(OrchestratorError):
     """A host refused the login, or sudo refused root access."""
 
     exit_code = 12
+    is_lasting = True
 
 
 class UnprovenError(OrchestratorError):
@@ -147,6 +174,7 @@ class UsageError(OrchestratorError):
     """Invalid options, an invalid inventory, or a missing file."""
 
     exit_code = 64
+    is_lasting = True
 
 
 class InterruptedRunError(OrchestratorError):

@@ -54,13 +54,13 @@ def run_command(
         with _treat_signals_as_ctrl_c():
             return asyncio.run(work())
     except OrchestratorError as error:
-        fail(error, session.inventory_path)
+        fail(error, session.suggested_inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):
         message, next_step = "interrupted", suggest_retry()
         if was_run_interrupted():
             message = "aborted; steps already running on hosts will finish on their own"
             next_step = suggest_command("resume")
-        fail(interruption_error(message, next_step), session.inventory_path)
+        fail(interruption_error(message, next_step), session.suggested_inventory)
 
 
 async def _add_down_components(error: OrchestratorError, session: Session) -> None:
@@ -111,7 +111,7 @@ def show(
         with suppress(OSError):  # a failure to print must not change the exit code of a run
             stderr_console().print(f"cannot write the report: {error.strerror}", soft_wrap=True)
     if isinstance(result, Result) and result.error:
-        fail(result.error, session.inventory_path)
+        fail(result.error, session.suggested_inventory)
 
 
 def export(result: Export, session: Session) -> None:
@@ -122,7 +122,7 @@ def export(result: Export, session: Session) -> None:
         sys.stdout.write(result.content)
     sys.stdout.flush()
     if result.error:
-        fail(result.error, session.inventory_path)
+        fail(result.error, session.suggested_inventory)
 
 
 def print_json(document: Document) -> None:
@@ -137,7 +137,7 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
 
     With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
     """
-    next_step = error.next_step.to_shell(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
+    next_step = error.next_command(str(inventory or ""), sys.argv[1:])
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
         print_error(stderr_console(), error, next_step, log)

@@ -18,7 +18,7 @@ import typer
 
 from orchestrator.cli.groups import LazyGroup, find_repeated_option
 from orchestrator.cli.streams import flush_and_exit, prepare_streams
-from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external, suggest_retry
+from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external
 
 app = typer.Typer(
     name="orchestrator",
@@ -87,7 +87,7 @@ def main() -> None:
         _fail(InterruptedRunError("interrupted", signal_number=signal.SIGINT))
     except OSError as error:
         operation = "write to standard output" if error.filename is None else f"use {error.filename}"
-        _fail(OrchestratorError(f"cannot {operation}: {error.strerror}", suggest_retry()))
+        _fail(OrchestratorError(f"cannot {operation}: {error.strerror}"))
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
             from orchestrator.cli.exit import log_crash

@@ -18,7 +18,6 @@ from orchestrator.core.text import one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
 from orchestrator.errors import (
     LoginError,
-    NextStep,
     OrchestratorError,
     UnreachableError,
     suggest_command,
@@ -125,9 +124,7 @@ async def _mark_new_clusters(
     return mark_new_clusters(facts_by_host, bootstrapped_hosts)
 
 
-def raise_if_unreachable(
-    failures: Mapping[str, Output], remedy: str | None = None, next_step: NextStep | None = None
-) -> None:
+def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = None) -> None:
     """Raise one error that names every host in ``failures``. Do nothing if there are no failures.
 
     The error is a LoginError if every host refused the login or sudo, and an UnreachableError otherwise. The default
@@ -144,12 +141,14 @@ def raise_if_unreachable(
         raise error_class(
             with_advice(message, SLOW_HOST_ADVICE), suggest_retry("--host-timeout", f"{_TIMEOUT_FACTOR * limit_s:.0f}")
         )
-    if remedy is None:
-        if any(output.failure not in (*_LOGIN_FAILURES, Failure.HOST_KEY) for output in failures.values()):
-            remedy = UNREACHABLE_REMEDY
-        else:
-            remedy = LOGIN_REFUSED_REMEDY if refused else ""
-    raise error_class(with_advice(message, remedy) if remedy else message, next_step or suggest_command("check"))
+    # `check` can say what a host's absence means for the cluster, but it would be refused the same login.
+    is_absent = any(output.failure not in (*_LOGIN_FAILURES, Failure.HOST_KEY) for output in failures.values())
+    if remedy is None and is_absent:
+        remedy = UNREACHABLE_REMEDY
+    elif remedy is None and refused:
+        remedy = LOGIN_REFUSED_REMEDY
+    message = with_advice(message, remedy) if remedy else message
+    raise error_class(message, suggest_command("check") if is_absent else None, is_lasting=True)
 
 
 def unreachable_reason(output: Output) -> str:

@@ -38,6 +38,7 @@ from tests.sim.hooks import HOOK_DURATION_S, LAPTOP
 from tests.sim.remote import SimRemote
 from tests.sim.world import World
 from tests.support import builders
+from tests.support.next_steps import assert_next_steps
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,14 +62,14 @@ class LaptopSession:
 async def restore(world: World, plan: Plan, faults: Faults | None = None) -> LaptopSession:
     """Run a plan for the first time."""
     world.checker.register_plan(plan)
-    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.begin(plan))
+    return await _run_on_new_laptop(world, "restore a.db", faults or {}, lambda laptop: laptop.begin(plan))
 
 
 async def resume(
     world: World, run: str, faults: Faults | None = None, answers: frozenset[str] = frozenset()
 ) -> LaptopSession:
     """Resume a run from another laptop, which finds the run on the hosts and leaves out lost hosts."""
-    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.resume(run), answers)
+    return await _run_on_new_laptop(world, f"resume {run}", faults or {}, lambda laptop: laptop.resume(run), answers)
 
 
 async def confirm_hook_if_asked(world: World, run: str, session: LaptopSession) -> frozenset[str]:
@@ -88,12 +89,16 @@ async def undo_run(
     world: World, kind: UndoKind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
 ) -> LaptopSession:
     """Abort, roll back or finish a run from another laptop."""
-    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
+    return await _run_on_new_laptop(
+        world, f"{kind} {run or ''}", faults or {}, lambda laptop: laptop.take_back(kind, run, overrides)
+    )
 
 
 async def take_over(world: World, plan: Plan, run: str) -> LaptopSession:
     """Run a new restore that takes over from ``run``."""
-    return await _run_on_new_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
+    return await _run_on_new_laptop(
+        world, f"restore a.db --take-over {run}", {}, lambda laptop: laptop.take_over(plan, run)
+    )
 
 
 async def status(world: World, run: str) -> StatusSummary:
@@ -108,6 +113,7 @@ async def status(world: World, run: str) -> StatusSummary:
 
 async def _run_on_new_laptop(
     world: World,
+    typed: str,
     faults: Faults,
     work: Callable[[_Laptop], Awaitable[RunResult]],
     answers: frozenset[str] = frozenset(),
@@ -120,6 +126,8 @@ async def _run_on_new_laptop(
     except asyncio.CancelledError:
         return LaptopSession(laptop.link, run=laptop.run)
     except OrchestratorError as error:
+        suggested = error.next_command("prod.yml", typed.split())
+        assert_next_steps(typed.split(), error.exit_code, f"next: {suggested}", error.message)
         return LaptopSession(laptop.link, error=error, run=laptop.run, plan=laptop.plan)
     finally:
         laptop.link.disconnect()

@@ -5,6 +5,7 @@ import os
 import re
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
@@ -48,13 +49,11 @@ def read_text(path: Path, description: str = "inventory") -> str:
                 f"no inventory {path}: name one with -i, or write one: orchestrator init USER@MASTER",
                 suggest_external("orchestrator", "init", "--help"),
             ) from error
-        raise UsageError(
-            f"cannot read the {description} {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
-        ) from error
+        raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error
     if len(content) > limit_bytes:
         raise UsageError(
             f"the {description} {path} exceeds the limit of {MAX_FILE_MIB} MiB",
-            suggest_external("ls", "-l", str(path)),
+            suggest_listing(path),
         )
     try:
         return content.decode(detect_encoding(content))

@@ -6,10 +6,11 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.age import decrypt_bytes, require_identity
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, list_segments
-from orchestrator.errors import UsageError, suggest_external
+from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, read_last_position, read_owner
@@ -31,13 +32,9 @@ def find_local_sources(directory: Path) -> list[WalSource]:
         )
         sources = [source for path in dict.fromkeys(candidates) if (source := _read_source(path))]
     except OSError as error:
-        raise UsageError(
-            f"cannot read the WAL in {directory}: {error.strerror}", suggest_external("ls", "-ld", str(directory))
-        ) from error
+        raise UsageError(f"cannot read the WAL in {directory}: {error.strerror}", suggest_listing(directory)) from error
     if not sources:
-        raise UsageError(
-            f"{directory} has no segments of etcd's WAL (*.wal)", suggest_external("ls", "-l", str(directory))
-        )
+        raise UsageError(f"{directory} has no segments of etcd's WAL (*.wal)", suggest_listing(directory))
     return sources
 
 

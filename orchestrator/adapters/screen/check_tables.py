@@ -18,7 +18,7 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.findings import CLUSTER_LABEL, CheckResult, findings_footer, format_remedy, group_findings
 from orchestrator.core.text import printable, strip_controls
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError, UsageError
 
 MIN_FINDING_TEXT_WIDTH = 70
 """A finding's text is printed beside the host and check names only if this many columns remain for it."""
@@ -76,5 +76,5 @@ def print_error(console: Console, error: OrchestratorError, next_command: str = 
         console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)
     if log:
         console.print(Text(f"log: {log}", style="dim"), soft_wrap=True)
-    if next_command:
+    if next_command or not isinstance(error, UsageError | NotConfirmedError | InterruptedRunError):
         print_next_command(console, next_command)

@@ -57,9 +57,12 @@ def print_preformatted(console: Console, lines: Iterable[str]) -> None:
     console.file.flush()
 
 
-def print_next_command(console: Console, command: str) -> None:
-    """Print the command that the operator should run next, on one line."""
-    console.print(Text.assemble(("next: ", "bold"), printable(command)), soft_wrap=True)
+def print_next_command(console: Console, command: str, label: str = "next: ") -> None:
+    """Print the command that the operator should run next, on one line, or say that there is none."""
+    if not command:
+        print_text(console, "No command is known that fixes this by itself.")
+        return
+    console.print(Text.assemble((label, "bold"), printable(command)), soft_wrap=True)
 
 
 def print_rows(console: Console, rows: Iterable[Sequence[str]]) -> None:

@@ -20,6 +20,8 @@ from orchestrator.adapters.screen.layout import (
     print_heading,
     print_labelled,
     print_next_command,
+    print_pairs,
+    print_text,
 )
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Phase, Plan
@@ -60,7 +62,12 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_scripts(console, plan)
     console.print()
     console.print(Text(render.plan_footer(plan), style="bold"))
-    if next_command:
+    if preview.saving_command:
+        print_pairs(console, render.saving_lines(plan))
+        print_next_command(console, preview.saving_command)
+        print_next_command(console, next_command, "  or: ")
+        print_text(console, "restores only the snapshot, as shown above", " " * 6)
+    elif next_command:
         print_next_command(console, next_command)
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import IO, Any, TypeVar
 
 from orchestrator.adapters.config.text_file import decode_text
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
@@ -209,11 +210,9 @@ def _read_key_lines(path: Path) -> dict[int, str]:
         with path.open("rb") as file:
             content = file.read(_MAX_KEY_FILE_BYTES + 1)
     except OSError as error:
-        raise UsageError(
-            f"cannot read the keys in {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
-        ) from error
+        raise UsageError(f"cannot read the keys in {path}: {error.strerror}", suggest_listing(path)) from error
     if len(content) > _MAX_KEY_FILE_BYTES:
-        raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_external("ls", "-l", str(path)))
+        raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_listing(path))
     return _key_lines(decode_text(content))
 
 

@@ -12,6 +12,7 @@ import shutil
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
 from orchestrator.core.backups.catalog import (
     MAX_METADATA_BYTES,
@@ -24,7 +25,7 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
-from orchestrator.errors import UsageError, suggest_external
+from orchestrator.errors import UsageError
 from orchestrator.ports import Progress
 
 _CHUNK_BYTES = 1 << 20
@@ -120,7 +121,7 @@ def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup
             for path in paths
         )
     except OSError as error:
-        next_step = suggest_external("ls", "-l", str(error.filename))
+        next_step = suggest_listing(Path(error.filename or directory))
         raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores import age
-from orchestrator.errors import UsageError, suggest_external
+from orchestrator.errors import UsageError, suggest_command
 from orchestrator.etcd.bbolt import read_metas
 
 STDIN = "-"
@@ -35,11 +36,9 @@ def require_snapshot_file(path: Path) -> None:
     Reading from a device such as a terminal might never finish.
     """
     if path.is_dir():
-        raise UsageError(
-            f"{path} is a directory: name a file in it", suggest_external("orchestrator", "backup", "list", str(path))
-        )
+        raise UsageError(f"{path} is a directory: name a file in it", suggest_command("backup list", str(path)))
     if str(path) != STDIN and not path.exists():
-        raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_external("ls", "-l", str(path)))
+        raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_listing(path))
     if Path("/dev/stdin" if str(path) == STDIN else path).is_char_device():
         raise UsageError(f"{path} is a device: name a file or a pipe")
 

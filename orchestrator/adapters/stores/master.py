@@ -83,7 +83,9 @@ class MasterSnapshot:
         reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
         if "No such file" in reason and not output.failure:  # host scripts run with LC_ALL=C
             return None
-        raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {reason}", suggest_retry())
+        raise OrchestratorError(
+            f"{self._remote.name}: cannot read {path}: {reason}", suggest_retry() if output.failure else None
+        )
 
     async def measure(self, *, with_sha256: bool = True) -> tuple[int, str]:
         """Return the file's size in bytes and its sha256, both computed on the host.

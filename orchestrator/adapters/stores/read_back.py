@@ -41,6 +41,5 @@ def unverified_upload_error(address: str, expected: FileFingerprint | SnapshotFa
     """Return the error for a complete upload that could not be read back."""
     return OrchestratorError(
         f"{address} was uploaded, but cannot be read back: {cause}; "
-        f"it is kept, but does not count as a backup; its sha256 must be {expected.sha256}",
-        suggest_retry(),
+        f"it is kept, but does not count as a backup; its sha256 must be {expected.sha256}"
     )

@@ -245,7 +245,10 @@ class SftpFiles:
         except asyncssh.SFTPNoSuchFile as error:
             raise UsageError(f"{context}: {error.reason}", suggest_external("sftp", self._location.login)) from error
         except (asyncssh.Error, OSError) as error:
-            raise OrchestratorError(f"{context}: {error}", suggest_retry()) from error
+            is_lost = isinstance(error, asyncssh.SFTPConnectionLost | asyncssh.SFTPNoConnection)
+            is_refusal = isinstance(error, asyncssh.SFTPError) and not is_lost  # such as a full disk, or no permission
+            next_step = suggest_external("sftp", self._location.login) if is_refusal else suggest_retry()
+            raise OrchestratorError(f"{context}: {error}", next_step) from error
 
 
 async def _flush(file: asyncssh.SFTPClientFile) -> None:

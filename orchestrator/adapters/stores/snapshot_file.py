@@ -8,7 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from orchestrator.errors import RefusedError, UsageError, suggest_external
+from orchestrator.adapters.listing import suggest_listing
+from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.bbolt import CorruptError, Database
 from orchestrator.etcd.keyspace import Keyspace, scan_keyspace
 from orchestrator.etcd.live import KeyConsumer
@@ -62,9 +63,7 @@ def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] |
             return scan_keyspace(Database(body), report=progress)
         return scan_keyspace(Database(body, skipped), report=progress)
     except (CorruptError, SnapshotError) as error:
-        raise RefusedError(
-            f"snapshot {path}: {error}", suggest_external("orchestrator", "snapshot", "verify", str(path))
-        ) from error
+        raise RefusedError(f"snapshot {path}: {error}", suggest_command("snapshot verify", str(path))) from error
 
 
 class _HashThread(threading.Thread):
@@ -107,6 +106,4 @@ def _map_file(path: Path) -> memoryview:
             return memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else str(error)
-        raise UsageError(
-            f"cannot read the snapshot {path}: {reason}", suggest_external("ls", "-l", str(path))
-        ) from error
+        raise UsageError(f"cannot read the snapshot {path}: {reason}", suggest_listing(path)) from error

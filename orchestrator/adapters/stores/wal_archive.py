@@ -6,10 +6,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY, WalArchive, parse_archive
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import QUERY_S
-from orchestrator.errors import UsageError, suggest_external
+from orchestrator.errors import UsageError
 from orchestrator.ports import Remote
 
 
@@ -28,7 +29,7 @@ def list_local_archive(directory: Path) -> WalArchive:
     try:
         return parse_archive(list(_describe_files(directory / ARCHIVE_DIRECTORY)))
     except OSError as error:
-        next_step = suggest_external("ls", "-l", str(error.filename))
+        next_step = suggest_listing(Path(error.filename or directory))
         raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
 
 

@@ -162,7 +162,7 @@ async def _take_snapshots(
         return snapshots, failed
     reasons = [f"{host}: {reason}" for host, reason in failed.items()]
     if backup_candidates(facts_by_host):
-        raise OrchestratorError(f"backup failed: {'; '.join(reasons)}", suggest_command("check"))
+        raise OrchestratorError(f"backup failed: {'; '.join(reasons)}")  # `check` would suggest a backup
     raise RefusedError(f"backup failed: {'; '.join(('no member responds', *reasons))}", suggest_command("check"))
 
 

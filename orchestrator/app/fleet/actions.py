@@ -48,6 +48,8 @@ def execute_task(task_json: str) -> str:
     except OrchestratorError as error:
         outcome = ClusterOutcome(error.message, error=error)
     next_step = outcome.error.next_step if outcome.error else None
+    given = {"--identity": task.identity, "--host-timeout": task.host_timeout}
+    typed = [f"{option}={value}" for option, value in given.items() if value]
     return ClusterResult(
         cluster=name,
         inventory=task.inventory,
@@ -56,7 +58,7 @@ def execute_task(task_json: str) -> str:
         age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
         took_s=round(time.monotonic() - started_s, 3),
         exit_code=outcome.error.exit_code if outcome.error else 0,
-        next=next_step.to_shell(task.inventory) if next_step and next_step.kind != "again" else "",
+        next=next_step.to_shell(task.inventory, typed) if next_step and next_step.kind != "again" else "",
     ).model_dump_json()
 
 
@@ -117,7 +119,7 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
 async def _check(_: ClusterTask, session: Session) -> ClusterOutcome:
     cluster = await session.cluster()
     preflight = await checking.run_preflight(cluster, None, frozenset(), all_must_answer=False)
-    preflight.require_passed(cluster.inventory)
+    preflight.require_passed(cluster.inventory, next_step=suggest_command("check"))
     return ClusterOutcome(findings_footer(preflight.findings, tuple(preflight.observation.facts_by_host)))
 
 

@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from orchestrator.adapters.config.drafts import read_ansible, with_absolute_paths
 from orchestrator.adapters.config.inventory_file import read_and_detect_format
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.init.from_master import ClusterDiscovery, discover_cluster, draft_to_inventory, read_topology
@@ -29,7 +30,7 @@ from orchestrator.core.inventory.values import parse_login
 from orchestrator.core.report.init_result import InitResult
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
-from orchestrator.errors import UnreachableError, UsageError, suggest_external
+from orchestrator.errors import UnreachableError, UsageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +95,7 @@ async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]
             raise faults_error(str(path), document.faults)
         case _:
             formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
-            raise UsageError(f"{path} names no hosts (expected {formats})", suggest_external("ls", "-l", str(path)))
+            raise UsageError(f"{path} names no hosts (expected {formats})", suggest_listing(path))
 
 
 async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
@@ -138,6 +139,4 @@ def write_inventory(draft: Draft, path: Path) -> None:
     except FileExistsError as error:
         raise UsageError(f"{path} exists already: choose another name with -o") from error
     except OSError as error:
-        raise UsageError(
-            f"cannot write {path}: {error.strerror}", suggest_external("ls", "-ld", str(path.parent))
-        ) from error
+        raise UsageError(f"cannot write {path}: {error.strerror}", suggest_listing(path.parent)) from error

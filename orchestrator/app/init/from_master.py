@@ -34,7 +34,6 @@ from orchestrator.core.model.outcome import Failure
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
 from orchestrator.engine.observe import observe, raise_if_unreachable, unreachable_reason
-from orchestrator.errors import suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.nodes import Node, NodesReader
 
@@ -92,7 +91,7 @@ async def discover_cluster(
     first = DraftHost(to_valid_name(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
     async with _connect(seed, session) as (cluster, seed):
-        raise_if_unreachable(cluster.connections.failures, "", suggest_retry())
+        raise_if_unreachable(cluster.connections.failures, "")
         distribution, facts = await _detect_distribution(cluster, seed)
         nodes, unknown = await _list_nodes(cluster, facts) if backup is None else (backup.nodes, ())
         members = backup.members if backup else known_members(facts)

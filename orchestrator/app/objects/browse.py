@@ -20,7 +20,7 @@ from orchestrator.core.report.objects import ObjectCounts, ObjectList, unknown_f
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.text import one_per_line, pluralize, truncate_list
-from orchestrator.errors import RefusedError, UsageError, suggest_external
+from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.store import ObjectStore, StoredObject
 
@@ -47,7 +47,7 @@ class GetRequest(ListRequest):
         if self.output_format not in OUTPUT_FORMATS:
             raise UsageError(f"unknown format {self.output_format!r} (expected one of {', '.join(OUTPUT_FORMATS)})")
         if not (self.what or self.namespace):
-            next_step = suggest_external("orchestrator", "snapshot", "ls", self.snapshot.typed)
+            next_step = suggest_command("snapshot ls", self.snapshot.typed)
             raise UsageError("name an object, a kind, or a namespace with -n", next_step)
 
 

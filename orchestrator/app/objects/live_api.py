@@ -120,7 +120,8 @@ def require_conclusive_response(description: str, response: ApiResponse) -> None
     Status 403 is accepted, so that a user who may not read the object can still recover their own namespace.
     """
     if response.status in (0, 401, 429) or response.status >= 500:
-        raise RefusedError(f"cannot ask for {description}: {response.message}", suggest_retry())
+        message = f"cannot ask for {description}: {response.message}"
+        raise RefusedError(message, suggest_retry(), is_lasting=response.status == 401)
 
 
 def _served_version(api_version: str, groups: Mapping[str, ApiResponse]) -> str:

@@ -166,8 +166,8 @@ def recovery_error(
     error_type = HaltedError if outcome.written else RefusedError
     if blocked:
         lines = truncate_list([f"{kubectl_name(key)}: {reason}" for key, reason in blocked.items()])
-        can_continue = failed or any(item.action is RecoveryAction.CONFLICT for item in recovery.items)
-        next_step = recover_missing or (suggest_retry() if can_continue else None)
+        # A refused write may succeed once the objects that were written are there. A conflict stays.
+        next_step = recover_missing or (suggest_retry() if failed and outcome.written else None)
         return error_type(one_per_line(f"{pluralize(len(blocked), 'object')} not recovered", lines), next_step)
     problems = [f"{kubectl_name(item.key)}: {item.reason}" for item in recovery.items if item.is_waiting]
     problems += [

@@ -143,7 +143,9 @@ class _RecoveryPlanner:
         """Return the items for namespaces and custom resource definitions that are missing or were requested."""
         items = await self._compare(needed, {})
         if deleted := [item.key.name for item in items if item.reason == BEING_DELETED_REASON]:
-            raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", suggest_retry())
+            raise RefusedError(
+                f"still being deleted: {', '.join(deleted)}; wait until it is gone", suggest_retry(), is_lasting=False
+            )
         self.absent_namespaces = {
             item.key.name for item in items if item.key.resource == NAMESPACES and item.action is RecoveryAction.CREATE
         }

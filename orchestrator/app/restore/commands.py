@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.cost import scan_snapshot
-from orchestrator.app.restore.planning import PlanRequest, make_plan, selection_options
+from orchestrator.app.restore.planning import PlanRequest, make_plan, plan_options, selection_options
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session import checking
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.findings import CheckResult
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.errors import OrchestratorError, UsageError, suggest_external
+from orchestrator.errors import OrchestratorError, UsageError, suggest_command
+
+_AT_END = ("--at", "end")
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,18 +38,18 @@ async def check(request: CheckRequest, session: Session) -> CheckResult:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding."""
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster, overrides = await session.cluster(), request.overrides
-    facts, metadata, nodes, plan_options = None, b"", None, []
+    facts, metadata, nodes, options = None, b"", None, []
     if source and request.snapshot:
         scan = scan_snapshot(cluster, source.path, overrides)
         facts, metadata, nodes = scan.facts, source.metadata, scan.nodes
-        plan_options = selection_options(cluster.inventory, source.address, overrides, request.take_over)
-        plan_options += request.snapshot.identity_options
+        options = selection_options(cluster.inventory, source.address, overrides, request.take_over)
+        options += request.snapshot.identity_options
     method = checking.restore_method(checking.resolve_strategy(cluster, ""), None, request.take_over)
     preflight = await checking.run_preflight(
         cluster, facts, overrides, method, backup_metadata=metadata, nodes=nodes, all_must_answer=False
     )
     preflight, diagnosis = await checking.examine_and_diagnose(
-        cluster, preflight, plan_options, compare_data=request.compare_data
+        cluster, preflight, options, compare_data=request.compare_data
     )
     hosts = (*preflight.observation.facts_by_host, *preflight.observation.unreachable)
     result = CheckResult(preflight.findings, hosts, diagnosis.sentence, session.shell_line(diagnosis.command))
@@ -77,11 +81,28 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
     preview = await make_plan(request.plan, source, await session.cluster())
     if request.out:
         write_plan(preview.plan, request.out)
-        step = suggest_external("orchestrator", "apply", str(request.out), *request.plan.snapshot.identity_options)
-        preview = replace(preview, next_command=session.shell_line(step))
     if request.runbook:
         write_runbook(preview.plan, request.runbook)
-    return replace(preview, verbose=session.verbose, brief=request.brief)
+    return replace(_with_commands(preview, session, request.out), verbose=session.verbose, brief=request.brief)
+
+
+def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
+    """Add the command that runs the plan and, if `--at end` is recommended, the one that loses less."""
+    options = plan_options(preview.plan)
+    run, saving = suggest_command("restore", *options), suggest_command("restore", *options, *_AT_END)
+    if saved:
+        run, saving = (
+            suggest_command("apply", str(saved)),
+            suggest_command("plan", *options, *_AT_END, "-o", str(saved)),
+        )
+    saving_command = session.shell_line(saving) if preview.plan.loses_savable_writes else ""
+    return replace(preview, next_command=session.shell_line(run), saving_command=saving_command)
+
+
+async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
+    saving = suggest_command("plan", *plan_options(plan), *_AT_END) if plan.loses_savable_writes else None
+    await confirm_plan(session, plan, rows, saving)
+    await confirm_destroyed(session, plan.inventory.left_out)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,9 +118,8 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     preview = await make_plan(request.plan, source, cluster)
     rows = preview.rows if preview.lists_objects else ()
     if request.dry_run:
-        return replace(preview, rows=rows, verbose=session.verbose)
-    await confirm_plan(session, preview.plan, rows)
-    await confirm_destroyed(session, preview.plan.inventory.left_out)
+        return replace(_with_commands(preview, session), rows=rows, verbose=session.verbose)
+    await _confirm_restore(session, preview.plan, rows)
     return await run_plan(cluster, preview.plan, Attempt(request.options, source.path))
 
 
@@ -112,6 +132,5 @@ class ApplyRequest:
 async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
     await refuse_stale_plan(cluster, request.plan)
-    await confirm_plan(session, request.plan)
-    await confirm_destroyed(session, request.plan.inventory.left_out)
+    await _confirm_restore(session, request.plan)
     return await run_plan(cluster, request.plan, Attempt(request.options))

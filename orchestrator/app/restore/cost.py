@@ -26,6 +26,7 @@ from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
+from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.members import ResponseError
@@ -80,7 +81,12 @@ def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> Sn
 
 
 async def compute_cost(
-    cluster: Cluster, scan: SnapshotScan, facts_by_host: Mapping[str, HostFacts], *, every_name: bool = False
+    cluster: Cluster,
+    scan: SnapshotScan,
+    facts_by_host: Mapping[str, HostFacts],
+    *,
+    every_name: bool = False,
+    replay: ReplayFacts | None = None,
 ) -> DetailedCost:
     """Compute the cost of restoring a snapshot.
 
@@ -97,6 +103,9 @@ async def compute_cost(
         prefix=contents.prefix,
         counts=count_objects(contents, None),
     )
+    if member is None and replay:  # the plan states the loss, from the WAL
+        lost_s = None if replay.revision == replay.end_revision and not replay.end_note else cost.lost_s
+        return DetailedCost(cost.model_copy(update={"reason": "no member responds", "lost_s": lost_s}))
     if member is None:
         return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
     comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name)

@@ -45,7 +45,9 @@ async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPre
     cluster = await session.cluster()
     plan = await plan_join(cluster, request.host, request.overrides, request.etcd)
     if request.dry_run:
-        return PlanPreview(plan, (), session.shell_line(suggest_command("join", request.host)), session.verbose)
+        overrides = (word for name in sorted(request.overrides) for word in ("--override", name))
+        next_command = session.shell_line(suggest_command("join", request.host, *overrides))
+        return PlanPreview(plan, (), next_command, session.verbose)
     await confirm_plan(session, plan)
     completed = await run_plan(cluster, plan)
     await report_agent_result(cluster, plan, request.host)

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.rehearsal.etcd import tool_version
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
@@ -37,7 +38,7 @@ from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.errors import RefusedError, UsageError, suggest_command, suggest_external
+from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
 
@@ -76,13 +77,13 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
     options = selection_options(cluster.inventory, source.address, overrides, take_over)
-    plan_options = strategy_options(strategy_name if request.strategy else "", uploaded_tool)
-    refuse_blocked(preflight.findings, options, [*source.point_options, *plan_options])
+    strategy_words = strategy_options(strategy_name if request.strategy else "", uploaded_tool)
+    refuse_blocked(preflight.findings, options, [*source.point_options, *strategy_words])
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing = await asyncio.gather(
         discover_links_and_wals(cluster, masters),
-        compute_cost(cluster, scan, masters, every_name=request.lists_objects),
+        compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
     )
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
@@ -91,10 +92,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     live_revision = max(facts.member.revision for facts in masters.values())
     fields["wal_hint"] = "" if source.replay else describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
-    options = selection_options(plan.inventory, source.address, plan.overrides, plan.undoes)
-    options += [*plan.replay_options, *strategy_options(plan.strategy, plan.tool), *request.snapshot.identity_options]
-    next_command = suggest_command("restore", *options).to_shell(cluster.inventory_path)
-    return PlanPreview(plan, costing.rows, next_command, lists_objects=request.lists_objects)
+    return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
 
 
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:
@@ -116,6 +114,12 @@ def selection_options(inventory: Inventory, snapshot: str, overrides: Iterable[s
 def strategy_options(strategy: str, tool: ToolFile | None) -> list[str]:
     """Return the command-line options that select this strategy and etcdutl binary for `plan` or `restore`."""
     return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
+
+
+def plan_options(plan: Plan) -> list[str]:
+    """Return the command-line options with which `plan` or `restore` makes this plan again."""
+    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
+    return [*options, *plan.replay_options, *strategy_options(plan.strategy, plan.tool)]
 
 
 def _plan_restore(
@@ -151,7 +155,7 @@ def _plan_restore(
         replay=source.replay,
         findings=(*preflight.findings, *check_other_machines(inventory, scan.contents)),
         lost=(
-            *describe_data_loss(scan.facts, facts_by_host),
+            *describe_data_loss(scan.facts, facts_by_host, source.replay),
             *describe_tenant_loss(scan.contents.tenants),
             *left_out_warnings(inventory, strategy, members),
         ),
@@ -170,4 +174,4 @@ def describe_tool(path: Path) -> ToolFile:
                 version=tool_version(path),
             )
     except OSError as error:
-        raise UsageError(f"cannot read {path}: {error.strerror}", suggest_external("ls", "-l", str(path))) from error
+        raise UsageError(f"cannot read {path}: {error.strerror}", suggest_listing(path)) from error

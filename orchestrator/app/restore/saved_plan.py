@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.restore.planning import selection_options, strategy_options
+from orchestrator.app.restore.planning import plan_options, selection_options, strategy_options
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -41,7 +42,8 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
                 f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
             )
     refuse_claimed(preflight.observation, plan.undoes)
-    refuse_blocked(preflight.findings)
+    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
+    refuse_blocked(preflight.findings, options, [*plan.replay_options, *strategy_options(plan.strategy, plan.tool)])
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
         changes.append(reason)
@@ -52,9 +54,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
 
 
 def _suggest_new_plan(plan: Plan) -> NextStep:
-    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
-    options += [*plan.replay_options, *strategy_options(plan.strategy, plan.tool)]
-    return suggest_command("plan", *options)
+    return suggest_command("plan", *plan_options(plan))
 
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
@@ -112,9 +112,7 @@ def read_plan(path: Path) -> Plan:
     try:
         return parse_plan(path.read_bytes())
     except OSError as error:
-        raise UsageError(
-            f"cannot read the plan {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
-        ) from error
+        raise UsageError(f"cannot read the plan {path}: {error.strerror}", suggest_listing(path)) from error
     except NewerFormatError as error:
         raise UsageError(f"the plan {path} is {error}") from error
     except FormatError as error:

@@ -46,7 +46,6 @@ from orchestrator.errors import (
     UnreachableError,
     UsageError,
     suggest_command,
-    suggest_retry,
 )
 
 UndoKind = Literal["abort", "rollback", "finish", "unlock"]
@@ -183,7 +182,7 @@ async def _plan_undo(
     plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
-        plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), loaded)
+        plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings))
     return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs)
 
 
@@ -202,13 +201,9 @@ def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
         )
 
 
-def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun) -> Plan:
+def _with_findings(plan: Plan, findings: tuple[Finding, ...]) -> Plan:
     """Return the plan with these findings. Raises RefusedError if a finding is a blocker."""
-    try:
-        refuse_blocked(findings)
-    except RefusedError as error:  # do not suggest `check`, which does not run the rollback's checks
-        error.next_step = suggest_command("status", loaded.plan.run) if loaded.state.claims else suggest_command("runs")
-        raise
+    refuse_blocked(findings)
     return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
 
 
@@ -223,7 +218,9 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     refreshed = replace(loaded, state=await require_run(loaded.cluster, run))
     new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.plan.run, undo.other_runs)
     if new_plan.phases != undo.plan.phases:
-        raise NotConfirmedError(f"run {run} has changed since its plan was shown", suggest_command(undo.kind, run))
+        raise NotConfirmedError(
+            f"run {run} has changed since its plan was shown", suggest_command(undo.kind, run), is_lasting=False
+        )
     return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
@@ -294,8 +291,7 @@ def _require_same_volumes(plan: Plan, facts_by_host: Mapping[str, HostFacts]) ->
         if etcd is None or etcd.data != fact.data:
             raise RefusedError(
                 f"run {plan.run} had the data volume {fact.data} on {fact.host}; now it is "
-                f"{etcd.data if etcd else 'not a master'}; restore the inventory and manifest of that run",
-                suggest_retry(),
+                f"{etcd.data if etcd else 'not a master'}; restore the inventory and manifest of that run"
             )
 
 

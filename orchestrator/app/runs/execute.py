@@ -54,7 +54,7 @@ from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
-from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command, suggest_retry
+from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command
 from orchestrator.ports import Clock
 
 
@@ -189,8 +189,7 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
     except OSError as error:
         raise OrchestratorError(
             f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "
-            "free some space, or set XDG_STATE_HOME to a directory with free space",
-            suggest_retry(),
+            "free some space, or set XDG_STATE_HOME to a directory with free space"
         ) from error
     return journal
 

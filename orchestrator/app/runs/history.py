@@ -191,6 +191,7 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     except UnreachableError as error:
         unreachable = {host.name for host in cluster.inventory.hosts_to_stop} - cluster.remotes.keys()
         late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
+        error.next_step = None  # `check` would point at `status`, and that at this command
         raise with_late_advice(error, plan, late, is_resumed=resumes) from None
     return LoadedRun(cluster, state, plan, is_ours)
 

@@ -11,6 +11,7 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.app.replay.snapshot import repeat_replay
@@ -25,7 +26,7 @@ from orchestrator.core.model.plan import Plan, PlanKind, Push
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
-from orchestrator.errors import HaltedError, UsageError, suggest_external
+from orchestrator.errors import HaltedError, UsageError
 from orchestrator.ports import PushSource
 
 
@@ -89,8 +90,10 @@ class PushSources:
                 return self._remote_source(push.source_host, push.source_path, size_bytes)
         if push.sha256 and (other := await self._from_any_master(push)):
             return other
-        state = "has changed" if remote else "is not available: the host does not respond"
-        raise HaltedError(f"{push.source_host}: {push.source_path} {state}", suggest_resume(self.plan.run))
+        source = f"{push.source_host}: {push.source_path}"
+        if remote:
+            raise HaltedError(f"{source} has changed; put the file back and resume, or see `status` for the other ways")
+        raise HaltedError(f"{source} is not available: the host does not respond", suggest_resume(self.plan.run))
 
     async def _open_tool(self) -> PushSource:
         """Return the operator's etcdutl.
@@ -102,15 +105,15 @@ class PushSources:
         source = _open_if_exists(path)
         if source and (self.is_first_attempt or await source.sha256(source.size_bytes) == self.plan.tool.sha256):
             return source
-        text = f"{path}, which this run copies to the masters, is not on this laptop; put it there"
-        raise UsageError(text, suggest_resume(self.plan.run))
+        text = f"{path}, which this run copies to the masters, is not on this laptop; put it there, and resume"
+        raise UsageError(text)
 
     async def _from_laptop(self, sha256: str) -> FileSource | None:
         """Return the local snapshot if its sha256 matches. Raises UsageError if the operator gave the wrong file."""
         path = self.snapshot or Path(self.plan.snapshot_path)  # for a remote address, is_file() is false
         if not path.is_file():
             if self.snapshot:
-                raise UsageError(f"the snapshot {path} does not exist", suggest_external("ls", "-l", str(path)))
+                raise UsageError(f"the snapshot {path} does not exist", suggest_listing(path))
             return None
         source = FileSource(path)
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago

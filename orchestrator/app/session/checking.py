@@ -29,7 +29,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides, sort_findi
 from orchestrator.core.model.plan import StrategyName, ToolFile
 from orchestrator.core.text import pluralize
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import NextStep, RefusedError, UsageError, suggest_command
+from orchestrator.errors import NextStep, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -98,6 +98,7 @@ async def examine_and_diagnose(
 
     ``options`` are the command-line options for a suggested `plan` command. Without options, `plan` is not suggested.
     """
+    stops_plan = any(finding.name != "quorum-healthy" for finding in blockers(preflight.findings))
     health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
     if any(facts.wal_archivers.strip() for facts in preflight.observation.facts_by_host.values()):
         health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
@@ -105,7 +106,10 @@ async def examine_and_diagnose(
     if options and any(finding.name == "quorum-healthy" for finding in blockers(preflight.findings)):
         options = (*options, "--override", "quorum-healthy")
     plan_command = suggest_command("plan", *options) if options else None
-    return preflight, diagnose(cluster.inventory, preflight.observation.facts_by_host, preflight.findings, plan_command)
+    diagnosis = diagnose(cluster.inventory, preflight.observation.facts_by_host, preflight.findings, plan_command)
+    if stops_plan and diagnosis.command == plan_command:  # `plan` would be refused, and point back at `check`
+        diagnosis = replace(diagnosis, command=suggest_retry())
+    return preflight, diagnosis
 
 
 async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:

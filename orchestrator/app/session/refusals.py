@@ -33,15 +33,16 @@ def refuse_ambiguous_etcd(observation: Observation) -> None:
 def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
     """Raise RefusedError if any finding is a blocker.
 
-    The error suggests a `check` or `plan` command. ``options`` are the command-line arguments that select the snapshot
-    and the hosts, and are passed to either command. ``plan_options`` are further arguments that only `plan` accepts.
+    For a restore, the error may suggest a `check` or `plan` command. ``options`` are the command-line arguments that
+    select the snapshot and the hosts. ``plan_options`` are further arguments that only `plan` accepts.
     """
     if blocking := blockers(tuple(findings)):
         first = blocking[0]
         host_prefix = f"{first.host or join_names(first.hosts)}: " if first.host or first.hosts else ""
         more = f" (and {len(blocking) - 1} more)" if len(blocking) > 1 else ""
         remedy = f"; {first.remedy}" if first.remedy else ""
-        next_step = suggest_command("check", *options)
+        # `check` removes no blocker. It only lists the others, and only those of a restore.
+        next_step = suggest_command("check", *options) if options and more else None
         # The operator may really intend to restore a healthy cluster, so suggest the override.
         if options and [finding.name for finding in blocking] == ["quorum-healthy"]:
             next_step = suggest_command("plan", *options, *plan_options, "--override", "quorum-healthy")

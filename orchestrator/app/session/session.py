@@ -104,9 +104,15 @@ class Session:
     def new_spool(self) -> Spool:
         return self.cleanup.enter_context(private_spool())
 
+    @property
+    def suggested_inventory(self) -> Path | None:
+        """The inventory for suggested commands: the named one, or the default if it has been used."""
+        return self.inventory_path or (Path(DEFAULT_INVENTORY) if self.connected and not self.declared else None)
+
     def shell_line(self, step: NextStep) -> str:
-        """Return a suggested command as the operator should type it."""
-        return step.to_shell(str(self.inventory_path or ""), sys.argv[1:])
+        """Return a suggested command as the operator should type it. Empty if it is this very command."""
+        inventory, typed = str(self.suggested_inventory or ""), sys.argv[1:]
+        return "" if step.repeats(inventory, typed) else step.to_shell(inventory, typed)
 
     def warn(self, text: str) -> None:
         """Print a warning that `--quiet` does not hide."""

@@ -41,7 +41,7 @@ from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import BackupList
 from orchestrator.core.text import format_utc, join_names, printable
-from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
+from orchestrator.errors import NextStep, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotError, SnapshotFault
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
@@ -179,7 +179,7 @@ async def _only_cluster_in(directory: Location) -> str:
     names = sorted({backup.metadata.cluster for backup in await list_backups_at(directory, None) if backup.metadata})
     if len(names) != 1:
         found = f"backups of {join_names(names)}: name the inventory with -i, or" if names else "no complete backup:"
-        next_step = suggest_external("orchestrator", "backup", "list", str(directory))
+        next_step = suggest_command("backup list", str(directory))
         raise UsageError(f"{directory} has {found} name a file in it", next_step)
     return names[0]
 

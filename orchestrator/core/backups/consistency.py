@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from orchestrator.core.text import join_names
 from orchestrator.etcd.snapshot import SnapshotFacts
 
+_OTHER_CLUSTER = "cluster id"
+
 
 @dataclass(frozen=True, slots=True)
 class ComparisonPoint:
@@ -52,6 +54,10 @@ class ConsistencyResult:
     missing: tuple[str, ...]
 
     @property
+    def is_split(self) -> bool:
+        return any(reason.startswith(_OTHER_CLUSTER) for reason in self.differing.values())
+
+    @property
     def is_proven(self) -> bool:
         """Whether every master provided a snapshot and all snapshots have the same content."""
         return self.revision is not None and not self.differing and not self.missing
@@ -91,7 +97,7 @@ def compare_snapshots(
     differing = {}
     for content in contents:
         if content.cluster_id != cluster_id:
-            differing[content.host] = f"cluster id {content.cluster_id}, not {cluster_id}"
+            differing[content.host] = f"{_OTHER_CLUSTER} {content.cluster_id}, not {cluster_id}"
         elif content.hash_kv != hash_kv:
             differing[content.host] = f"HashKV {content.hash_kv}, not {hash_kv}"
     present = {content.host for content in contents}

@@ -409,6 +409,15 @@ class Plan(Frozen):
         return takes_snapshot or any(finding.name == "quorum-healthy" for finding in self.findings)
 
     @property
+    def loses_savable_writes(self) -> bool:
+        """Whether to recommend `--at end`.
+
+        Not if the cluster has a quorum, or may have had one before the run that this plan takes over: then the restore
+        is meant to undo something, and the end of the WAL contains it.
+        """
+        return bool(self.wal_hint) and not self.had_quorum and not self.undoes
+
+    @property
     def predicted_ids(self) -> ClusterIds:
         """The cluster and member ids after the restore, computed from the peer URLs and the cluster token.
 

@@ -29,7 +29,7 @@ from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.scripts import Scripts, host_calls
 from orchestrator.core.text import join_names, shell_line
-from orchestrator.errors import HaltedError, suggest_command
+from orchestrator.errors import HaltedError
 
 _ALLOWED_COMMANDS = frozenset(("systemctl", "test", "true"))
 """The executables that a plan may run directly, without a script."""
@@ -80,9 +80,7 @@ def agreed_plan(plans_by_host: Mapping[str, Plan | None], without: Collection[st
             not dissenters or (2 * len(dissenters) < len(reduced) and dissenters.isdisjoint(candidate.masters))
         ):
             return candidate
-    raise HaltedError(
-        f"the masters have different plans: {'; '.join(_describe_variants(reduced))}", suggest_command("status")
-    )
+    raise HaltedError(f"the masters have different plans: {'; '.join(_describe_variants(reduced))}")
 
 
 def most_reported_plan(plans_by_host: Mapping[str, Plan | None]) -> Plan | None:

@@ -16,6 +16,8 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
+from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.report.replay import describe_left_out
 from orchestrator.core.text import join_names, pluralize, printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.core.transfer.chains import LAPTOP
@@ -115,9 +117,15 @@ def _old_members_warning(gone: Sequence[str], remaining: int) -> str:
     return f"{text}. The restored cluster refuses old members, but their API servers would show old data"
 
 
-def describe_data_loss(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts]) -> tuple[str, ...]:
-    """Describe what the cluster loses: everything that was written after the snapshot was taken."""
+def describe_data_loss(
+    snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts], replay: ReplayFacts | None = None
+) -> tuple[str, ...]:
+    """Describe what the cluster loses: everything that was written after the snapshot, or after the replayed point."""
     newest = max((facts.member.revision for facts in facts_by_host.values()), default=0)
+    if replay and newest <= replay.end_revision:  # no member knows more than the WAL
+        return tuple(describe_left_out(replay))
+    if replay and replay.end_note:
+        return (*describe_data_loss(snapshot, facts_by_host), replay.end_note)
     if not newest:
         is_live = any(facts.member.live for facts in facts_by_host.values())
         reason = "no member reports its revision" if is_live else "no member responds"

@@ -53,7 +53,8 @@ class BackupResult(Summary):
     def error(self) -> OrchestratorError | None:
         if self.comparison and not self.comparison.is_proven:
             text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
-            return UnprovenError(text, suggest_command("check"))
+            # For masters of different clusters, `check` suggests this very backup.
+            return UnprovenError(text, None if self.comparison.is_split else suggest_command("check", "--compare-data"))
         if self.secrets and self.secrets.failed:
             text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
             return UnprovenError(text, suggest_command("check"))

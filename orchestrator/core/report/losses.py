@@ -117,7 +117,7 @@ def format_loss_counts(cost: Cost) -> str:
 
 def describe_losses(plan: Plan) -> tuple[str, ...]:
     """Return lines that describe everything that is lost if the plan runs. The plan and the report both show them."""
-    if plan.cost is None:
+    if plan.cost is None or (plan.replay and not plan.cost.compared_with):  # the WAL shows what is lost
         return plan.lost
     summary = summarize_losses(plan.cost)
     return (*plan.lost, format_loss_counts(plan.cost), *summary.worst, *summary.returning)

@@ -75,7 +75,7 @@ def subject_lines(plan: Plan) -> Lines:
         keys = pluralize(snapshot.live_keys, "key")
         content = f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"
         lines += [("snapshot", f"{plan.snapshot_path}{', rolled forward' if plan.replay else ''}"), ("", content)]
-        lines += replay_lines(plan.replay) if plan.replay else ()
+        lines += replay_lines(plan.replay, with_left_out=False) if plan.replay else ()  # `lost_lines` has that
     return tuple((label, printable(value)) for label, value in lines)
 
 
@@ -118,6 +118,13 @@ def _describe_time(plan: Plan) -> str:
 def lost_lines(plan: Plan) -> Lines:
     """Return a line for each loss that the plan causes. Only the first line has a label."""
     return tuple(("" if number else "lost", text) for number, text in enumerate(describe_losses(plan)))
+
+
+def saving_lines(plan: Plan, command: str = "") -> Lines:
+    """Return the lines that recommend `--at end`, if the plan loses writes that it would save."""
+    if not plan.loses_savable_writes:
+        return ()
+    return (("instead", printable(plan.wal_hint)), *((("", command),) if command else ()))
 
 
 def identity_lines(plan: Plan) -> Lines:
@@ -322,6 +329,7 @@ class PlanPreview(Result):
     Attributes:
         rows: The changes since the snapshot, by resource and namespace. They are not saved with the plan.
         next_command: The command that executes the plan.
+        saving_command: The same restore with `--at end`, if that is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         brief: Whether the text has one line for each phase instead of its steps.
         lists_objects: Whether the text names every object of ``rows`` instead of a summary.
@@ -333,6 +341,7 @@ class PlanPreview(Result):
     verbose: int = 0
     brief: bool = False
     lists_objects: bool = False
+    saving_command: str = ""
 
     def document(self) -> PlanDocument:
         plan = self.plan

@@ -35,14 +35,14 @@ class SavedReplay(Summary):
         return ReplayDocument(path=self.path, snapshot=self.snapshot, replay=self.replay)
 
 
-def replay_lines(replay: ReplayFacts) -> Lines:
+def replay_lines(replay: ReplayFacts, *, with_left_out: bool = True) -> Lines:
     """Return labelled lines that say what was replayed, how far, what is left out, and which checks passed."""
     lines = [
         ("base", f"{replay.base}, revision {replay.base_revision}"),
         *_labelled("WAL", replay.sources or ["not needed"]),
         ("point", replay.point),
         ("reached", _describe_revision(replay.revision, replay.time_utc)),
-        *_labelled("left out", _describe_left_out(replay)),
+        *_labelled("left out", describe_left_out(replay) if with_left_out else ()),
         *_labelled("passed", [check.detail for check in replay.checks if check.has_passed]),
         *_labelled("not checked", [check.detail for check in replay.checks if not check.has_passed]),
     ]
@@ -57,7 +57,7 @@ def _describe_revision(revision: int, time_utc: str | None) -> str:
     return f"revision {revision}, {f'about {time_utc}' if time_utc else 'time unknown'}"
 
 
-def _describe_left_out(replay: ReplayFacts) -> list[str]:
+def describe_left_out(replay: ReplayFacts) -> list[str]:
     later = replay.end_revision - replay.revision
     texts = (
         [f"{pluralize(later, 'later revision')}, up to {_describe_revision(replay.end_revision, replay.end_time_utc)}"]

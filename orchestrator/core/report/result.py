@@ -184,8 +184,9 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
         return suggest_command("check")
     if plan.kind is PlanKind.ABORT and plan.snapshot_path:  # the cluster had no quorum before the restore
         manual = ("--strategy", "manual") if plan.inventory.left_out else ()
+        gone = (word for member in plan.inventory.gone for word in ("--gone", member))
         return suggest_command(
-            "plan", "--snapshot", plan.snapshot_path, *plan.replay_options, *without_options(plan), *manual
+            "plan", "--snapshot", plan.snapshot_path, *plan.replay_options, *without_options(plan), *gone, *manual
         )
     if _lacks_quorum(plan):
         without_flags = [word for host in plan.inventory.left_out for word in ("--without", host.name)]

@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from tests.support.next_steps import assert_next_steps
+
 PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
@@ -53,6 +55,8 @@ class Process:
     popen: subprocess.Popen[bytes]
     folder: Path
     peak_anonymous_kib: int = field(default=0)
+    typed: tuple[str, ...] = ()
+    """The arguments, if the suggested commands are to be checked."""
 
     @property
     def progress_output(self) -> str:
@@ -62,9 +66,12 @@ class Process:
     def end(self) -> FinishedCommand:
         """Wait for the command to exit, sampling its memory use meanwhile."""
         self._watch(lambda: False, "end")
-        return FinishedCommand(
+        ended = FinishedCommand(
             self.command, self.popen.wait(), (self.folder / "out").read_text(errors="replace"), self.progress_output
         )
+        if self.typed:
+            assert_next_steps(self.typed, ended.code, ended.out, ended.err)
+        return ended
 
     def until(self, words: str) -> None:
         """Wait until the command has printed the text. Fail if it exits first."""
@@ -135,7 +142,8 @@ class Laptop:
                 env=self.environment(),
                 start_new_session=True,
             )
-        process = Process(" ".join(argv), popen, folder)
+        is_this_release = self.program == (str(PROGRAM),)
+        process = Process(" ".join(argv), popen, folder, typed=tuple(argv) if is_this_release else ())
         try:
             yield process
         finally:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from orchestrator.cli.main import main
+from tests.support.next_steps import assert_next_steps
 
 _TIMEOUT_S = 60
 _FORKS = multiprocessing.get_context("forkserver")
@@ -42,7 +43,9 @@ def run_forked(words: Sequence[str | Path], **variables: str) -> CommandResult:
         if process.exitcode is None:
             process.kill()
             raise TimeoutError(f"{words} is still running after {_TIMEOUT_S} s")
-        return CommandResult(process.exitcode, out.read_text(), err.read_text())
+        result = CommandResult(process.exitcode, out.read_text(), err.read_text())
+    assert_next_steps(words, result.code, result.out, result.err)
+    return result
 
 
 def _run_main(words: list[str], environment: dict[str, str], out: Path, err: Path) -> None:

@@ -16,6 +16,7 @@ from tests.support import snapshots
 from tests.support.dask_workers import Scheduler, dask_workers
 from tests.support.fleets import make_fleet
 from tests.support.laptop_home import environment, leftover_files
+from tests.support.next_steps import assert_next_steps
 from tests.support.watching import started, wait_until
 
 CLUSTERS = 60
@@ -44,6 +45,7 @@ def test_scheduler_needs_tls(words: tuple[str, ...], message: str, fleet: Path, 
     assert (result.returncode, result.stdout) == (64, "")
     assert message in result.stderr
     assert ("next: orchestrator fleet verify" in result.stderr) == ("not encrypted" in message)
+    assert_next_steps(command[3:], result.returncode, result.stdout, result.stderr)
 
 
 @pytest.fixture

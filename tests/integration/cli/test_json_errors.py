@@ -16,6 +16,7 @@ from orchestrator.cli.exit import show
 from orchestrator.cli.main import main
 from orchestrator.core.report.findings import CheckResult
 from orchestrator.errors import RefusedError
+from tests.support.next_steps import assert_next_steps
 from tests.support.snapshots import BINARIES
 from tests.unit.cli.typed import commands, needed, takes
 
@@ -33,6 +34,7 @@ def run_cli(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
             main()
         out, err = capsys.readouterr()
         assert isinstance(stop.value.code, int)
+        assert_next_steps(words, stop.value.code, out, err)
         return stop.value.code, out, err
 
     return run
@@ -50,7 +52,7 @@ def test_every_command_prints_its_failure(path: list[str], run_cli: RunCli, tmp_
         "kind": "error",
         "error": document["error"],
         "details": "",
-        "next": next((command for words, command in other.items() if words in document["error"]), f"ls -l {missing}"),
+        "next": next((command for words, command in other.items() if words in document["error"]), f"ls -l {tmp_path}"),
         "exit_code": 64,
         "down": {},
         "log": document["log"],

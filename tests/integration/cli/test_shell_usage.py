@@ -98,7 +98,7 @@ def test_backup_from_pipe_is_verified(line: str, directory: Path) -> None:
         ("snapshot verify /dev/zero", 64, "/dev/zero is a device: name a file or a pipe", ""),
         ("snapshot verify -", 64, "- is a device: name a file or a pipe", ""),
         ("snapshot verify .", 64, ". is a directory: name a file in it", "orchestrator backup list ."),
-        ("snapshot verify b.db", 64, "cannot read the snapshot b.db: no such file", "ls -l b.db"),
+        ("snapshot verify b.db", 64, "cannot read the snapshot b.db: no such file", "ls -l ."),
         ("finsh", 64, "No such command 'finsh'.", "orchestrator --help"),
         ("plan --sumary", 64, "No such option: --sumary (Possible options: --summary)", "orchestrator plan --help"),
         ("plan", 64, "Missing option '--snapshot'.", "orchestrator plan --help"),

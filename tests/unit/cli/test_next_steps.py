@@ -1,148 +1,112 @@
-"""Every suggested command runs as printed. The suggestions are collected from the source and parsed by the CLI."""
+"""How a suggestion becomes a command. `tests/support/next_steps.py` checks those that other tests provoke."""
 
 from __future__ import annotations
 
 import ast
 import re
-import shlex
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
-from typing import Any
 
 import pytest
 
-from orchestrator.cli.undo import HELP_BY_COMMAND
-from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
-from tests.unit.cli.typed import commands
+from orchestrator import command_line
+from orchestrator.errors import (
+    HaltedError,
+    RefusedError,
+    suggest_command,
+    suggest_external,
+    suggest_point,
+    suggest_retry,
+)
+from tests.support.next_steps import COMMANDS, assert_next_steps
+from tests.unit.cli.typed import takes
 from tests.unit.source import SOURCES, calls_of, modules_with, nodes_of
 
-FACTORIES: dict[str, Callable[..., NextStep]] = {
-    "suggest_retry": suggest_retry,
-    "suggest_command": suggest_command,
-    "suggest_external": suggest_external,
-}
-COMMANDS = {" ".join(path): command for path, command in commands()}
-PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "ssh", "sftp"}
-COMMAND_NAMES = {
-    "command": ("abort", "finish", "resume", "rollback"),
-    "'abort' if plan.kind.can_roll_back else 'unlock'": ("abort", "unlock"),
-    "undo.kind": tuple(HELP_BY_COMMAND),
-    "planned.kind": tuple(HELP_BY_COMMAND),
-}
-"""The possible values of each expression that supplies a command name."""
-STARRED_SAMPLES = {
-    "request.plan.snapshot.identity_options": ("--identity", "key.txt"),
-    "options": ("--snapshot", "backup.db"),
-    "ssh_options": ("-t",),
-    "flags": ("--without", "m3"),
-    "without_flags": ("--without", "m2", "--without", "m3"),
-    "without_options(plan)": ("--without", "m3"),
-    "plan_options": ("--strategy", "manual"),
-    "manual": ("--strategy", "manual"),
-    "plan.replay_options": ("--at", "7", "--wal", "wal"),
-    "named": ("r1",),
-    "what": ("priorityclasses/high", "clusterroles/shop"),
-    "self.options": ("-i", "prod.yml", "--snapshot", "backup.db"),
-    "identity_flags": ("--identity", "key.txt"),
-    "path.split()": ("orchestrator", "plan"),
-    "shlex.split(worst.next)": ("orchestrator", "check", "-i", "prod.yml"),
-    "arguments": ("describe", "node", "worker-1"),
-}
-"""A sample value for each expression that is unpacked into arguments."""
 
-RETRIED_COMMANDS = {
-    "--take-over": ("restore -i prod.yml --snapshot backup.db", "plan -i prod.yml --snapshot backup.db"),
-    "": ("restore -i prod.yml --snapshot backup.db",),
-    "--at": ("restore -i prod.yml --snapshot backup.db --wal wal", "snapshot ls backup.db --wal wal"),
-    "--scheduler": ("fleet verify fleet.yml --scheduler tcp://10.0.0.5:8786",),
-}
-"""The commands to retry, by the first added option. Other options are tried with `restore` and `apply`."""
+def having(option):
+    return {name for name, command in COMMANDS.items() if takes(command, option)}
 
 
-@dataclass(frozen=True)
-class Suggestion:
-    """A call that builds a next step, with sample values in place of non-literal arguments."""
-
-    location: str
-    factory: str
-    words: tuple[str, ...]
-
-
-def collect_suggestions() -> Iterator[Suggestion]:
-    for module, factory, call in calls_of(*FACTORIES):
-        for first in _first_words(call):
-            rest = [word for argument in call.args[1:] for word in _sample(argument)]
-            yield Suggestion(f"{module}:{call.lineno}", factory, (*first, *rest))
+def test_facts_about_the_commands_are_true():
+    for option, names in command_line.INHERITED_BY.items():
+        assert set(names) <= having(option), option
+    assert set(command_line.WITH_POINT) == having("--at")
+    assert set(command_line.WITHOUT_HOST_TIMEOUT) == having("-i") - having("--host-timeout")
+    assert [name for name in COMMANDS if command_line.command_name([*name.split(), "-q"]) != name] == []
 
 
-def _first_words(call: ast.Call) -> Iterator[tuple[str, ...]]:
-    """Yield each possible value of the call's first argument."""
-    if not call.args:
-        yield ()
-    elif (name := ast.unparse(call.args[0])) in COMMAND_NAMES:
-        yield from ((choice,) for choice in COMMAND_NAMES[name])
-    else:
-        yield _sample(call.args[0])
-
-
-def _sample(argument: ast.expr) -> tuple[str, ...]:
-    if isinstance(argument, ast.Starred):
-        return STARRED_SAMPLES[ast.unparse(argument.value)]
-    if isinstance(argument, ast.Constant):
-        return (str(argument.value),)
-    if isinstance(argument, ast.JoinedStr):
-        return ("".join(str(part.value) if isinstance(part, ast.Constant) else "7" for part in argument.values),)
-    return ("plan",) if ast.unparse(argument) == "command" else ("sample",)
-
-
-SUGGESTIONS = tuple({(found.factory, found.words): found for found in collect_suggestions()}.values())
-"""Each distinct suggestion, once."""
-
-
-def parse_command(line: str) -> None:
-    """Parse a command line without running it. Raise Typer's error if the line is invalid."""
-    program_name, *words = shlex.split(line)
-    assert program_name == "orchestrator"
-    count = max((n for n in range(1, len(words) + 1) if " ".join(words[:n]) in COMMANDS), default=0)
-    assert count, f"there is no command `{line}`"
-    if words[count:] != ["--help"]:
-        command: Any = COMMANDS[" ".join(words[:count])]
-        command.make_context("orchestrator", list(words[count:]), resilient_parsing=False)
-
-
-def build_step(suggestion: Suggestion) -> NextStep:
-    return FACTORIES[suggestion.factory](*suggestion.words)
+def test_suggested_commands_have_their_options():
+    """This also reaches the suggestions that no test provokes."""
+    calls = [
+        [word.value for word in call.args if isinstance(word, ast.Constant)]
+        for _, _, call in calls_of("suggest_command")
+        if isinstance(call.args[0], ast.Constant)
+    ]
+    assert len(calls) >= 30
+    for name, *words in calls:
+        assert all(takes(COMMANDS[name], word) for word in words if word.startswith("-")), (name, words)
 
 
 @pytest.mark.parametrize(
-    "suggestion", SUGGESTIONS, ids=lambda suggestion: f"{suggestion.location} {' '.join(suggestion.words)}"
+    ("typed", "step", "expected"),
+    [
+        ("fleet check f --scheduler=a", suggest_retry("--scheduler", "b"), "fleet check f --scheduler b"),
+        ("runs --host-timeout 90 -q", suggest_retry("--host-timeout", "450"), "runs -q --host-timeout 450"),
+        ("abort --destroyed a", suggest_retry("--destroyed", "b"), "abort --destroyed a --destroyed b"),
+        ("restore -- a.db", suggest_retry("--confirm", "c"), "restore --confirm c -- a.db"),
+        ("salvage --to a.db", suggest_point(7), ""),
+        ("recover --undo 3-4", suggest_point(7), ""),
+        ("plan a.db --wal w --runbook r", suggest_retry("--at", "end"), ""),
+        ("snapshot ls m1:/a.db", suggest_retry("--host-timeout", "450"), ""),
+        ("check --json a.db -i c.yml", suggest_command("check", "--snapshot", "a.db"), ""),
+        ("check", suggest_retry(), ""),
+        ("check", suggest_command("check", "--compare-data"), "check -i c.yml --compare-data"),
+        ("plan /dev/fd/63", suggest_command("restore", "--snapshot", "/dev/fd/63"), ""),
+        (
+            "restore a.db --identity=k --without a --without b --gone g",
+            suggest_command("resume", "r1", "--without", "b"),
+            "resume -i c.yml --identity k --without a r1 --without b",
+        ),
+        ("recover --undo 3-4 --wal w", suggest_command("changes"), "changes -i c.yml --wal w"),
+    ],
 )
-def test_a_next_step_runs_as_printed(suggestion: Suggestion) -> None:
-    if suggestion.words[:1] == ("--host-timeout",):
-        suggestion = replace(suggestion, words=("--host-timeout", "300"))
-    if suggestion.factory == "suggest_retry":
-        for command in RETRIED_COMMANDS.get(
-            "".join(suggestion.words[:1]), ("restore -i prod.yml --snapshot backup.db", "apply restore.plan")
-        ):
-            parse_command(build_step(suggestion).to_shell("prod.yml", command.split()))
-        return
-    line = build_step(suggestion).to_shell("prod.yml")
-    if suggestion.factory == "suggest_command" or suggestion.words[0] == "orchestrator":
-        parse_command(line)
-    else:
-        assert suggestion.words[0] in PROGRAMS
+def test_command_after_a_lasting_error(typed, step, expected):
+    line = RefusedError("no", step).next_command("c.yml", typed.split())
+    assert line.removeprefix("orchestrator ") == expected
+    assert_next_steps(typed.split(), 3, f"next: {line}")
 
 
-def test_suggestions_are_collected() -> None:
-    assert len(SUGGESTIONS) >= 50
-    assert {suggestion.factory for suggestion in SUGGESTIONS} == set(FACTORIES)
+def test_passing_error_suggests_the_same_command():
+    for error in (HaltedError("no", suggest_retry()), RefusedError("no", suggest_retry(), is_lasting=False)):
+        assert error.next_command("", ["resume", "r1"]) == "orchestrator resume r1"
 
 
-def test_next_steps_are_built_only_by_factories() -> None:
+def test_inventory_is_the_typed_one_or_not_needed():
+    assert suggest_command("resume", "r1").to_shell("") == ""
+    assert suggest_command("backup list", "d").to_shell("") == "orchestrator backup list d"
+    assert suggest_command("runs").to_shell("", ["status", "--inventory=a"]) == "orchestrator runs -i a"
+
+
+@pytest.mark.parametrize(
+    ("line", "fault"),
+    [
+        ("status -i c.yml --at 7", "No such option"),
+        ("resume -i c.yml r1 (again)", "extra argument"),
+        ("check -i c.yml --gone a --gone a", "it repeats"),
+        ("plan -i c.yml --identity k a.db --at end --runbook r", "both"),
+        ("status", "lacks {'inventory'}"),
+        ("check -i c.yml --snapshot a.db", "lacks {'identity'}"),
+        ("restore --identity k --snapshot a.db -i c.yml", "same way again"),
+    ],
+)
+def test_bad_suggestion_fails_a_test(line, fault):
+    with pytest.raises(AssertionError, match=fault):
+        assert_next_steps(["restore", "a.db", "-i", "c.yml", "--identity", "k", "-q"], 3, f"next: orchestrator {line}")
+
+
+def test_next_steps_are_built_only_by_factories():
     assert set(modules_with(r"NextStep\(")) <= {"errors.py"}
 
 
-def test_commands_mentioned_in_messages_exist() -> None:
+def test_commands_mentioned_in_messages_exist():
     named = [words for text in SOURCES.values() for words in re.findall(r"`orchestrator ([a-z][a-z -]*)", text)]
     assert len(named) >= 3
     assert [
@@ -150,28 +114,12 @@ def test_commands_mentioned_in_messages_exist() -> None:
     ] == []
 
 
-@pytest.mark.parametrize(
-    "line", ["orchestrator apply -i prod.yml", "orchestrator resume -i prod.yml (looks once more)"]
-)
-def test_invalid_command_line_is_rejected(line: str) -> None:
-    with pytest.raises(Exception, match=r"Missing|extra|unexpected|syntax|No such"):
-        parse_command(line)
-
-
-def test_values_are_quoted() -> None:
+def test_values_are_quoted():
     assert suggest_command("resume", "r1").to_shell("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
     assert suggest_external("${EDITOR:-vi}", "+3", "a b.yml").to_shell("") == "${EDITOR:-vi} +3 'a b.yml'"
-    assert (
-        suggest_retry("--confirm", "prod-1").to_shell("", ["apply", "a b"])
-        == "orchestrator apply 'a b' --confirm prod-1"
-    )
 
 
-def test_suggestion_is_omitted_without_inventory_path() -> None:
-    assert suggest_command("resume", "r1").to_shell("") == ""
-
-
-def test_no_text_has_a_placeholder_for_the_inventory() -> None:
+def test_no_text_has_a_placeholder_for_the_inventory():
     texts = [
         node.value
         for module in modules_with("INVENTORY|-i FILE")

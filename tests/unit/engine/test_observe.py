@@ -37,7 +37,8 @@ def test_failed_masters_raise_matching_error_and_remedy(
     )
     assert remedy in raised.value.message
     assert "connection" not in raised.value.message or remedy == "--without HOST"
-    assert raised.value.next_step == suggest_command("check")
+    assert raised.value.next_step == (suggest_command("check") if Failure.UNREACHABLE in failures else None)
+    assert raised.value.next_command("i.yml", ["check"]) == ""
 
 
 def test_slow_master_is_not_reported_as_lost() -> None:

@@ -23,7 +23,7 @@ from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step
-from orchestrator.errors import RefusedError, suggest_retry
+from orchestrator.errors import RefusedError
 
 PUT_BACK_TITLE = "put the old data back, if the run has set it aside"
 """The title of the step that returns a master's old data to its place, whichever way the restore was done."""
@@ -40,8 +40,7 @@ def refuse_left_out_with_data(target: UndoTarget) -> None:
         if facts and (facts.member.live or facts.volume.members_on_disk):
             raise RefusedError(
                 f"{host.name} was left out, but has etcd data again: it would corrupt the old data of the others; "
-                "power it off, and remove its disk before it starts again",
-                suggest_retry(),
+                "power it off, and remove its disk before it starts again"
             )
 
 

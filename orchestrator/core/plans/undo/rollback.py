@@ -25,7 +25,7 @@ from orchestrator.core.plans.undo.phases import (
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.plans.workers import WorkerRestartPlanner, containers_outlive_run, with_rollback_restart
 from orchestrator.core.text import join_names
-from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.errors import RefusedError
 
 
 def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
@@ -85,9 +85,7 @@ def _require_old_quorum(target: UndoTarget) -> None:
     ):
         empty = [master.name for master in target.masters_without_data]
         names = join_names(empty + [host.name for host in target.inventory.left_out])
-        raise RefusedError(
-            f"no old data on {names}: the other masters are not a quorum; restore a snapshot", suggest_command("status")
-        )
+        raise RefusedError(f"no old data on {names}: the other masters are not a quorum; restore a snapshot")
 
 
 def _verify_old_data_phase(target: UndoTarget, *, held: Probe | None) -> Phase:

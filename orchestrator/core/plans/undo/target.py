@@ -27,7 +27,7 @@ from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.errors import RefusedError, suggest_command, suggest_retry
+from orchestrator.errors import RefusedError, suggest_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,15 +127,13 @@ class UndoTarget:
                 raise RefusedError(
                     f"{master.name}: the old data of run {self.plan.run} is missing from "
                     f"{self.in_target_run(master).kept_path}; "
-                    "mount its disk, put it back there, or restore a snapshot",
-                    suggest_command("status"),
+                    "mount its disk, put it back there, or restore a snapshot"
                 )
             if not is_set_aside and self.leftovers[master.name].is_missing:
                 raise RefusedError(
                     f"{master.name}: the old data has disappeared from {master.etcd.data}: mount its disk. "
                     f"If the disk is lost, add --without {master.name}, "
-                    f"or create {master.etcd.member_path} to start etcd without data",
-                    suggest_retry(),
+                    f"or create {master.etcd.member_path} to start etcd without data"
                 )
 
     def is_behind(self, master: Master) -> bool:

@@ -17,7 +17,7 @@ def test_unreadable_file_is_a_usage_error(tmp_path: Path, name: str) -> None:
     with pytest.raises(UsageError, match=f"cannot read the snapshot {path}") as raised:
         open_snapshot(path)
     assert raised.value.exit_code == 64
-    assert raised.value.next_step == suggest_external("ls", "-l", str(path))
+    assert raised.value.next_step == suggest_external("ls", "-l", str(path if path.exists() else path.parent))
 
 
 @pytest.mark.parametrize("content", [b"", b"no snapshot", b"\0" * 100_000], ids=["empty", "short", "zeros"])

@@ -613,12 +613,15 @@ def test_findings_are_sorted_with_blockers_first() -> None:
 def test_blocker_stops_the_command_with_its_remedy() -> None:
     facts = changed(data_entries=("command",), free_inodes=1)
     with pytest.raises(RefusedError) as refused:
-        refuse_blocked(findings(facts))
+        refuse_blocked(findings(facts), ("a.db",))
     assert refused.value.exit_code == 3
     assert refused.value.message.startswith(f"armed: {FIRST}: {DATA}/command exists")
     assert refused.value.message.endswith("(and 1 more)")
     assert f"; {findings(facts)[0].remedy} (and" in refused.value.message
-    assert refused.value.next_step == suggest_command("check")
+    assert refused.value.next_step == suggest_command("check", "a.db")
+    with pytest.raises(RefusedError) as refused:
+        refuse_blocked(findings(changed(free_inodes=1)), ("a.db",))
+    assert refused.value.next_step is None, "`check` would only name the same blocker"
     refuse_blocked(findings(changed(clock_offset_s=2.0)))  # a warning does not raise
 
 
