@@ -62,6 +62,11 @@ class RevisionClock:
         count = bisect_right(self._revisions, revision)
         return self._times_s[count - 1] if count else None
 
+    def time_after(self, revision: int) -> float | None:
+        """Return the time of the first renewal after a revision; None if there is none."""
+        count = bisect_right(self._revisions, revision)
+        return self._times_s[count] if count < len(self._times_s) else None
+
     @property
     def first_time_s(self) -> float | None:
         return self._times_s[0] if self._times_s else None
