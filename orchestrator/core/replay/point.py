@@ -50,7 +50,8 @@ Point = AtEnd | AtRevision | AtTime | BeforeDeletion
 def parse_point(text: str, now: datetime, namespace: str = "") -> Point:
     """Parse a point. ``now`` is the local time, without a zone. ``namespace`` is the value of `-n`, if given once.
 
-    A time without a zone is local, and a time without a date is its most recent occurrence. Raises UsageError.
+    A time without a zone is local, and a time without a date is its most recent occurrence. Raises UsageError,
+    also for a local date and time that a change of the clocks has repeated or skipped.
     """
     word = text.strip().lower()
     if word == "end":
@@ -74,9 +75,25 @@ def _parse_time(word: str, now: datetime) -> datetime | None:
     if match := _AGO.fullmatch(word):
         return now.astimezone() - timedelta(seconds=int(match[1]) * _UNIT_S[match[2]])
     if match := _TIME_OF_DAY.fullmatch(word):
-        today = datetime.combine(now.date(), time(int(match[1]), int(match[2]), int(match[3] or 0)))
-        return today if today <= now else today - timedelta(days=1)
-    return datetime.fromisoformat(word.upper()) if _DATE_AND_TIME.fullmatch(word) else None
+        time_of_day = time(int(match[1]), int(match[2]), int(match[3] or 0))
+        days = (now.date() - timedelta(days=count) for count in range(3))  # yesterday may have skipped this time
+        moments = (moment for day in days for moment in _occurrences(datetime.combine(day, time_of_day)))
+        return max(moment for moment in moments if moment <= now.astimezone())
+    if not _DATE_AND_TIME.fullmatch(word):
+        return None
+    typed = datetime.fromisoformat(word.upper())
+    match [typed] if typed.tzinfo else _occurrences(typed):
+        case [moment]:
+            return moment
+        case [first, second]:
+            raise ValueError(f"the clocks went back, so it may mean {first.isoformat()} or {second.isoformat()}")
+    raise ValueError("the clocks went forward, and skipped it")
+
+
+def _occurrences(local: datetime) -> list[datetime]:
+    """Return the moments at which local clocks show this time: two if they go back over it, none if they skip it."""
+    moments = {datetime.fromtimestamp(local.replace(fold=fold).timestamp(), UTC).astimezone() for fold in (0, 1)}
+    return sorted(moment for moment in moments if moment.replace(tzinfo=None) == local)
 
 
 def describe_point(point: Point) -> str:

@@ -15,9 +15,10 @@ from copy import copy
 from dataclasses import dataclass, field
 
 from orchestrator.core.objects.resource_names import kubectl_resource, resolve_resource
+from orchestrator.core.replay.clocks import MAX_PAUSE_S, Renewals
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc
-from orchestrator.errors import RefusedError, UsageError, suggest_point
+from orchestrator.errors import RefusedError, UsageError, suggest_command, suggest_point
 from orchestrator.kubernetes.fields import ObjectError, encryption_key_name, is_being_deleted
 from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
@@ -25,74 +26,123 @@ from orchestrator.kubernetes.registry import ObjectKey
 CLOCK_KEYS = b"/leases/kube-system/"
 """The keys of all Leases that serve as a clock contain these bytes."""
 _CONTROL_PLANE_LEASE = re.compile(rb"kube-controller-manager|kube-scheduler|(kube-)?apiserver-.*")
-_RENEWAL_GRACE_S = 15
-"""A time up to this long after the last renewal still counts as inside the WAL. An API server renews every 10 s."""
+
+
+class OutOfReachError(RefusedError):
+    """The point is not among the revisions that were searched, but an older backup may lead to it."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Timetable:
+    revisions: Sequence[int]
+    times_s: Sequence[float]
+    set_back: Sequence[tuple[float, float]]
 
 
 class RevisionClock:
-    """Maps revisions to times and back. Call ``add`` with the writes in the order of their revisions."""
+    """Maps revisions to times and back. Call ``add`` with all writes in the order of their revisions, and then ask.
+
+    Only the renewals that `core.replay.clocks` trusts count. So ``time_at`` and ``time_after`` can be far apart.
+    """
 
     def __init__(self) -> None:
-        self._revisions, self._times_s = array("Q"), array("d")
+        self._revisions, self._renewals = array("Q"), Renewals()
         self._has_control_plane_lease = False
+        self._cached: _Timetable | None = None
 
     def add(self, key: bytes, value: bytes, revision: int) -> None:
         """Record a write if it renews a Lease in kube-system. Once a control plane Lease is seen, only those count."""
         if CLOCK_KEYS not in key or not value:
             return
-        is_control_plane = bool(_CONTROL_PLANE_LEASE.fullmatch(key.rpartition(b"/")[2]))
+        name = key.rpartition(b"/")[2]
+        is_control_plane = bool(_CONTROL_PLANE_LEASE.fullmatch(name))
         if self._has_control_plane_lease and not is_control_plane:
             return
         with suppress(ObjectError):
-            if renewed := read_lease(value).renewed_at_utc:
+            lease = read_lease(value)
+            if lease.renewed_at_utc:
                 if is_control_plane and not self._has_control_plane_lease:
-                    self._revisions, self._times_s, self._has_control_plane_lease = array("Q"), array("d"), True
-                if not self._times_s or renewed.timestamp() > self._times_s[-1]:  # the masters' clocks differ a little
-                    self._revisions.append(revision)
-                    self._times_s.append(renewed.timestamp())
+                    self._revisions, self._renewals, self._has_control_plane_lease = array("Q"), Renewals(), True
+                self._revisions.append(revision)
+                self._renewals.add(name, lease.holder, lease.renewed_at_utc.timestamp())
+                self._cached = None
+
+    @property
+    def _table(self) -> _Timetable:
+        if self._cached is None:
+            trusted = self._renewals.trusted()
+            revisions = array("Q", (self._revisions[ordinal] for ordinal in trusted.ordinals))
+            times_s = array("d", (self._renewals.times_s[ordinal] for ordinal in trusted.ordinals))
+            self._cached = _Timetable(revisions, times_s, trusted.set_back)
+        return self._cached
 
     def by_revision(self, revisions: Sequence[int]) -> RevisionClock:
         """Return a copy that uses revisions, for a clock filled with step numbers. ``revisions`` is indexed by step."""
         clock = copy(self)
-        clock._revisions = array("Q", (max(0, revisions[ordinal]) for ordinal in self._revisions))
+        clock._revisions, clock._cached = array("Q", (max(0, revisions[step]) for step in self._revisions)), None
         return clock
 
     def time_at(self, revision: int) -> float | None:
         """Return the time of the last renewal up to a revision, in seconds since 1970; None if there is none."""
-        count = bisect_right(self._revisions, revision)
-        return self._times_s[count - 1] if count else None
+        table = self._table
+        count = bisect_right(table.revisions, revision)
+        return table.times_s[count - 1] if count else None
 
     def time_after(self, revision: int) -> float | None:
         """Return the time of the first renewal after a revision; None if there is none."""
-        count = bisect_right(self._revisions, revision)
-        return self._times_s[count] if count < len(self._times_s) else None
+        table = self._table
+        count = bisect_right(table.revisions, revision)
+        return table.times_s[count] if count < len(table.times_s) else None
 
     @property
     def first_time_s(self) -> float | None:
-        return self._times_s[0] if self._times_s else None
+        return next(iter(self._table.times_s), None)
 
     def revision_at(self, time_s: float, first_revision: int, last_revision: int) -> int:
         """Return the revision of the last renewal up to a time, so that no later write is included.
 
-        Raises RefusedError if the time is outside the given revisions.
+        Raises RefusedError if the time is outside the given revisions, or if no trusted renewal is close to it.
         """
-        if not self._times_s:
+        self._require_known_time(time_s, first_revision, last_revision)
+        revisions, times_s, point = self._table.revisions, self._table.times_s, format_utc(time_s)
+        count = bisect_right(times_s, time_s)
+        is_close = count > 0 and time_s <= times_s[count - 1] + MAX_PAUSE_S
+        if count == len(times_s) and not is_close:
+            raise outside_window_error(point, f"ends at {format_utc(times_s[-1])}", last_revision)
+        if not count or revisions[count - 1] < first_revision:
+            earliest_s = self.time_after(first_revision - 1)
+            limit = f"begins at {format_utc(earliest_s)}" if earliest_s else "may begin after it"
+            raise outside_window_error(point, limit, first_revision, OutOfReachError)
+        revision = revisions[count - 1]
+        if not is_close and revisions[count] > revision + 1:
             raise RefusedError(
-                "the WAL has no readable Lease of kube-system, so the time of its writes is unknown; name a revision "
-                f"from {first_revision} to {last_revision}",
+                f"{point} cannot be placed: no Lease tells the time reliably from {format_utc(times_s[count - 1])} "
+                f"(revision {revision}) to {format_utc(times_s[count])} (revision {revisions[count]}); name a revision",
+                suggest_point(min(revision, last_revision)),
+            )
+        return revision
+
+    def _require_known_time(self, time_s: float, first_revision: int, last_revision: int) -> None:
+        advice = f"name a revision from {first_revision} to {last_revision}"
+        if not self._revisions:
+            raise RefusedError(
+                f"the WAL has no readable Lease of kube-system, so the time of its writes is unknown; {advice}",
                 suggest_point(last_revision),
             )
-        earliest_s = self.time_at(first_revision) or self._times_s[0]
-        if time_s < earliest_s:
-            raise outside_window_error(format_utc(time_s), f"begins at {format_utc(earliest_s)}", first_revision)
-        if time_s > self._times_s[-1] + _RENEWAL_GRACE_S:
-            raise outside_window_error(format_utc(time_s), f"ends at {format_utc(self._times_s[-1])}", last_revision)
-        return max(first_revision, self._revisions[bisect_right(self._times_s, time_s) - 1])
+        is_set_back = any(start_s <= time_s <= end_s for start_s, end_s in self._table.set_back)
+        if is_set_back or not self._table.times_s:
+            reason = "were set back" if is_set_back else "disagree"
+            raise RefusedError(
+                f"{format_utc(time_s)} cannot be placed: the masters' clocks {reason}; {advice}",
+                suggest_command("changes"),
+            )
 
 
-def outside_window_error(point: str, limit: str, nearest_revision: int) -> RefusedError:
+def outside_window_error(
+    point: str, limit: str, nearest_revision: int, kind: type[RefusedError] = RefusedError
+) -> RefusedError:
     """Return the error for a point before the snapshot or after the WAL."""
-    return RefusedError(
+    return kind(
         f"{point} is outside the recoverable window, which {limit}; the nearest point is revision {nearest_revision}",
         suggest_point(nearest_revision),
     )

@@ -96,8 +96,8 @@ def test_changes_notes_a_hole_but_not_a_member_that_joined_late(entries, has_gap
 
 
 def test_replay_to_a_local_time_writes_a_private_snapshot():
-    result = run(f"{REPLAY} --wal 'etcd data' --at '2030-01-31 16:01:59'")
-    assert "2030-01-31 16:01:59 EET (2030-01-31T14:01:59Z)" in result.out
+    result = run(f"{REPLAY} --wal 'etcd data' --at '2030-01-31 16:01:09'")
+    assert "2030-01-31 16:01:09 EET (2030-01-31T14:01:09Z)" in result.out
     assert "no real etcd has confirmed" in result.err
     assert stat.S_IMODE(Path("out.db").stat().st_mode) == 0o600
     assert "content: cheap" in run("snapshot get out.db cm/prices -n shop").out

@@ -67,6 +67,27 @@ def test_times(text, utc):
     assert parse_point(text, NOW).moment == datetime.fromisoformat(utc).replace(tzinfo=UTC)
 
 
+@pytest.mark.parametrize(
+    ("text", "now", "utc"),
+    [
+        ("2:30", datetime(2030, 10, 27, 2, 40), "2030-10-27T00:30"),
+        ("2:30", datetime(2030, 10, 27, 2, 10, fold=1), "2030-10-27T00:30"),
+        ("2:30", datetime(2030, 10, 27, 2, 40, fold=1), "2030-10-27T01:30"),
+        ("2:30", datetime(2030, 10, 28, 1, 0), "2030-10-27T01:30"),
+        ("2:30", datetime(2030, 4, 1, 1, 0), "2030-03-30T01:30"),
+        ("10m ago", datetime(2030, 10, 27, 2, 5, fold=1), "2030-10-27T00:55"),
+    ],
+)
+def test_time_of_day_is_the_most_recent_one_when_the_clocks_change(text, now, utc):
+    assert parse_point(text, now).moment == datetime.fromisoformat(utc).replace(tzinfo=UTC)
+
+
+@pytest.mark.parametrize(("text", "reason"), [("2030-10-27 02:30", "may mean .* or"), ("2030-03-31 02:30", "skipped")])
+def test_local_date_and_time_that_is_not_one_moment_is_refused(text, reason):
+    with pytest.raises(UsageError, match=reason):
+        parse_point(text, NOW)
+
+
 def test_period_is_elapsed_time_when_the_clocks_change():
     assert parse_point("2h ago", datetime(2030, 3, 31, 3, 30)).moment == datetime(2030, 3, 30, 23, 30, tzinfo=UTC)
 
@@ -102,7 +123,8 @@ def test_points_of_recover_without_at():
         ("end", 16),
         ("4", 4),
         ("16", 16),
-        ("15:01:59", 8),
+        ("15:01:15", 8),
+        ("15:02:10", 10),
         ("15:02", 10),
         ("15:03:10", 16),
         ("before:namespace/shop", 10),
@@ -130,6 +152,12 @@ def test_refusal_names_the_nearest_point(text, stop_reason, reason, nearest):
         revision_of(deleted_shop(), text, stop_reason)
     assert raised.value.next_step == suggest_point(nearest)
     assert revision_of(deleted_shop(), str(nearest), stop_reason) == nearest
+
+
+def test_time_that_no_renewal_is_close_to_is_refused():
+    with pytest.raises(RefusedError, match=r"cannot be placed: .* \(revision 8\) to .* \(revision 10\)") as raised:
+        revision_of(deleted_shop(), "15:01:16")
+    assert raised.value.next_step == suggest_point(8)
 
 
 def test_time_before_an_obstacle_works():

@@ -21,7 +21,7 @@ from tests.support.wal import (
 )
 
 SHOP = BeforeDeletion("namespace", "shop")
-AT_1401 = AtTime(datetime(2030, 1, 31, 14, 1, 30, tzinfo=UTC))
+AT_1401 = AtTime(datetime(2030, 1, 31, 14, 1, 10, tzinfo=UTC))
 BEFORE = {
     "namespaces/kube-system": sample_object("namespaces/kube-system"),
     "namespaces/shop": sample_object("namespaces/shop"),
