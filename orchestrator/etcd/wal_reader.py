@@ -55,13 +55,14 @@ class WalReader:
     Attributes:
         owner: The member that wrote the WAL; None until a segment's first records have been read.
         pending: The entries at the end that no state record has committed.
+        crc: The checksum of all records so far, which the next segment repeats; None before the first.
     """
 
     def __init__(self) -> None:
         self.owner: WalOwner | None = None
         self.pending: deque[RaftEntry] = deque()
         self._pending_bytes = 0
-        self._crc: int | None = None
+        self.crc: int | None = None
         self._committed = self._last_state_commit = self._last_index = 0
 
     def read(self, segment: memoryview, *, is_last: bool) -> Iterator[RaftEntry]:
@@ -72,11 +73,11 @@ class WalReader:
         end = 0
         for kind, crc, data, following in read_records(segment, 0):
             if kind == wal.CRC:
-                if self._crc not in (None, crc):
+                if self.crc not in (None, crc):
                     raise WalError("it does not continue the previous segment")
-            elif self._crc is None or crc32c(data, self._crc) != crc:
+            elif self.crc is None or crc32c(data, self.crc) != crc:
                 break
-            self._crc = crc
+            self.crc = crc
             try:
                 if kind == wal.ENTRY:
                     self._append(_decode_entry(data))
@@ -139,6 +140,27 @@ def read_owner(head: bytes) -> WalOwner | None:
         return next((_decode_owner(data) for kind, _, data, _ in records if kind == wal.METADATA), None)
     except wire.WireError:
         return None
+
+
+def find_damage(last_segment: memoryview) -> int | None:
+    """Return the offset of the first bad frame in a WAL's last segment; None if there is none, or if it is torn."""
+    end, previous_crc = 0, 0
+    for kind, crc, data, following in read_records(last_segment, 0):
+        if kind != wal.CRC and crc32c(data, previous_crc) != crc:
+            break
+        end, previous_crc = following, crc
+    rest = last_segment[end:]
+    return end if _length_without_zeros(rest) and not _is_torn(rest) else None
+
+
+def without_growth(second_read: memoryview, first_damage: int) -> memoryview:
+    """Return what to judge of an open segment that was read again, because it looked damaged at ``first_damage``.
+
+    A reader that etcd overtakes gets the preallocated zeros, and then records that were written meanwhile. Real damage
+    stays where it is. So a bad frame further on is the place where etcd has overtaken the second read.
+    """
+    damage = find_damage(second_read)
+    return second_read[:damage] if damage is not None and damage > first_damage else second_read
 
 
 def read_last_position(tail: bytes) -> tuple[int, int] | None:

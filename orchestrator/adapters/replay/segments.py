@@ -12,7 +12,7 @@ from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, 
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalError
-from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, read_last_position, read_owner
+from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, WalOwner, read_last_position, read_owner
 
 
 def find_local_sources(directory: Path) -> list[WalSource]:
@@ -48,11 +48,17 @@ def _read_source(directory: Path) -> WalSource | None:
     if not segments[-1].file.endswith(".wal"):
         return WalSource("", str(directory), SourceKind.ARCHIVE, segments)
     last = directory / segments[-1].file
-    content = read_segment_file(last).rstrip(b"\0")
-    tail = content[max(0, len(content) - TAIL_BYTES) // 8 * 8 :] + bytes(8)  # the last frame may end with zeros
-    owner, end = read_owner(content[:256]), read_last_position(tail)
+    owner, end = _read_owner_and_end(last)
+    if end is None:  # etcd may have written to the segment while it was read
+        owner, end = _read_owner_and_end(last)
     source = WalSource("", str(directory), SourceKind.LIVE, segments, owner, end, int(last.stat().st_mtime))
     return replace(source, kind=SourceKind.KEPT) if source.kept_by else source
+
+
+def _read_owner_and_end(segment: Path) -> tuple[WalOwner | None, tuple[int, int] | None]:
+    content = read_segment_file(segment).rstrip(b"\0")
+    tail = content[max(0, len(content) - TAIL_BYTES) // 8 * 8 :] + bytes(8)  # the last frame may end with zeros
+    return read_owner(content[:256]), read_last_position(tail)
 
 
 def read_segment_file(path: Path) -> bytes:

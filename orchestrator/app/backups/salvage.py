@@ -40,6 +40,7 @@ from orchestrator.etcd.wal import WalError
 
 SALVAGE_STEP, DATABASE_STEP = "backup.salvage", "backup.database"
 """The names of the salvage steps on a host. Each step runs the script with the same name."""
+_MAX_WAL_READS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,17 +219,25 @@ async def _find_candidates(
 
 
 async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | SnapshotJobError:
-    """Describe a member by the last entry of its WAL. If that fails, return the error instead of raising it."""
+    """Describe a member by the last entry of its WAL. If that fails, return the error instead of raising it.
+
+    A WAL looks damaged if etcd writes to it while it is read. So only a fault that is found twice counts.
+    """
     if facts.member.config is None:
         return SnapshotJobError("its etcd configuration cannot be read")
-    output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)
-    if output.exit_code != 0:
-        printed = output.stdout[:200].decode("utf-8", "replace").strip()
-        return SnapshotJobError(output.detail or printed or str(output.failure))
-    try:
-        return read_candidate(facts, output.stdout)
-    except WalError as error:
-        return SnapshotJobError(str(error))
+    fault = ""
+    for _ in range(_MAX_WAL_READS):
+        output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)
+        if output.exit_code != 0:
+            printed = output.stdout[:200].decode("utf-8", "replace").strip()
+            return SnapshotJobError(output.detail or printed or str(output.failure))
+        try:
+            return read_candidate(facts, output.stdout)
+        except WalError as error:
+            if str(error) == fault:
+                return SnapshotJobError(fault)
+            fault = str(error)
+    return SnapshotJobError("its WAL changes while it is read: an etcd writes to it")
 
 
 async def _salvage_member(

@@ -18,12 +18,14 @@ from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.replay.reading import EntryConsumer, WalSequence
-from orchestrator.core.replay.sources import Segment, WalSource, parse_wal_listing
+from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, parse_wal_listing
 from orchestrator.core.text import printable
+from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
-from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES
+from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
 from orchestrator.ports import Reporter
 
 MAX_LISTING_BYTES = 32 << 20
@@ -52,18 +54,43 @@ class WalAccess:
         """A note about the masters whose WALs could not be listed; empty if there are none."""
         return "; ".join(f"the WAL of {host} was not read ({reason})" for host, reason in self.unread.items())
 
-    async def read(self, consumer: EntryConsumer, sources: Sequence[WalSource] | None = None) -> WalSequence:
-        """Pass all entries that can be reached to the consumer. Raises UsageError if a secret key is missing."""
+    async def read(
+        self, consumer: EntryConsumer, sources: Sequence[WalSource] | None = None, optional: Sequence[WalSource] = ()
+    ) -> WalSequence:
+        """Pass all entries that can be reached to the consumer.
+
+        Raises UsageError if a secret key is missing, unless the copy is one of the ``optional`` ones.
+        """
         sequence = WalSequence(self.sources if sources is None else sources, consumer)
         while step := sequence.next_segment():
             self.reporter.note(f"reading {step[0]}/{step[1].file}")
             try:
-                await asyncio.to_thread(sequence.feed, await self._fetch(*step))
+                await asyncio.to_thread(sequence.feed, await self.fetch(*step))
             except WalError as error:
                 sequence.fail(f"{step[1].file}: {error}")
+            except UsageError as error:
+                if step[0] not in optional:
+                    raise
+                sequence.fail(error.message)
         return sequence
 
-    async def _fetch(self, source: WalSource, segment: Segment) -> memoryview:
+    async def fetch(self, source: WalSource, segment: Segment) -> memoryview:
+        """Return a segment's content. Raises WalError, or UsageError if a secret key is missing.
+
+        The segment to which etcd may be writing is read again if it looks damaged.
+        """
+        if source.kind is not SourceKind.LIVE or segment != source.segments[-1]:
+            return await self._fetch_once(source, segment)
+        try:
+            content = await self._fetch_once(source, segment)
+        except WalError:  # gzip fails if the file's size changes, as it does when etcd closes the segment
+            content = await self._fetch_once(source, segment)
+        if (damage := await asyncio.to_thread(find_damage, content)) is None:
+            return content
+        del content
+        return await asyncio.to_thread(without_growth, await self._fetch_once(source, segment), damage)
+
+    async def _fetch_once(self, source: WalSource, segment: Segment) -> memoryview:
         path = f"{source.directory}/{segment.file}"
         if source.host:
             assert self.cluster is not None
@@ -106,16 +133,24 @@ async def _list_wals(
         for host, facts in facts_by_host.items()
         if (etcd := facts.member.config)
     }
-    outputs = await asyncio.gather(
-        *(cluster.query(host, script, MAX_LISTING_BYTES) for host, script in scripts.items())
-    )
+    listings = await asyncio.gather(*(_list_host(cluster, host, script) for host, script in scripts.items()))
     sources: list[WalSource] = []
     unread = {host: "its etcd configuration cannot be read" for host in facts_by_host if host not in scripts}
-    for host, output in zip(scripts, outputs, strict=True):
-        sources += parse_wal_listing(host, output.text)
+    for host, (listed, output) in zip(scripts, listings, strict=True):
+        sources += listed
         if output.exit_code != 0:
             unread[host] = printable(output.detail or f"exit {output.exit_code}")
     return sources, unread
+
+
+async def _list_host(cluster: Cluster, host: str, script: Script) -> tuple[list[WalSource], Output]:
+    """List a master's copies, and do so again if the live one has no readable end: etcd may have been writing it."""
+    for _ in range(2):
+        output = await cluster.query(host, script, MAX_LISTING_BYTES)
+        sources = parse_wal_listing(host, output.text)
+        if all(source.end for source in sources if source.kind is SourceKind.LIVE):
+            break
+    return sources, output
 
 
 def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig, base_directory: str = "") -> ScriptValues:
