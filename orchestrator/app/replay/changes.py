@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -9,11 +10,13 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.replay.archives import find_archives
 from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.session import Session
 from orchestrator.core.replay.changes import ChangeFilter, list_changes
+from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
 from orchestrator.core.replay.inference import InferredLog, WriteInference
-from orchestrator.core.replay.sources import in_order_of_preference
+from orchestrator.core.replay.sources import WalSource
 from orchestrator.core.report.changes import ChangesDocument, changes_document
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.kubernetes.registry import KeyCounter
@@ -31,6 +34,7 @@ class WalWrites:
         sources: The directories that were read.
         gap: What is missing between the first write and the last; empty if nothing is.
         end_note: Why there may be later writes; empty if there are none.
+        start_note: Why there may be earlier writes, in copies that were not read; empty if there are none.
     """
 
     log: InferredLog
@@ -38,44 +42,69 @@ class WalWrites:
     sources: tuple[str, ...]
     gap: str
     end_note: str
+    start_note: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """The writes between two restores, and their copies. At most ``skipped_entries`` precede those that were read."""
+
+    writes: WalWrites
+    copies: Sequence[WalSource]
+    skipped_entries: int
 
 
 @asynccontextmanager
 async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool) -> AsyncIterator[WalWrites]:
-    """Read the cluster's newest WAL, as far back as any member has it. Raises RefusedError if no WAL can be read.
-
-    If the copies together still leave a gap, only the copy that ends last is read, and its gaps are skipped.
-    """
+    """Read the cluster's newest WAL, as far back as any member or archive has it. Raises RefusedError."""
     if not wal.sources:
         raise RefusedError(
             f"no WAL was found: {wal.unread_note or 'the masters have no data'}", suggest_command("check")
         )
-    newest = in_order_of_preference(wal.sources)[0]
-    peers = [source for source in wal.sources if source.is_peer_of(newest)]
+    async with infer_history(wal, group_by_history(wal.sources)[0], is_wanted, spool) as history:
+        yield history.writes
+
+
+@asynccontextmanager
+async def infer_history(
+    wal: WalAccess, peers: Sequence[WalSource], is_wanted: Callable[[bytes], bool], spool: Spool
+) -> AsyncIterator[History]:
+    """Read these copies of one history, and the archives that lead up to them. Raises RefusedError.
+
+    An archive counts from after its last unreadable segment. If the peers together still leave a gap, only the first
+    of them is read, and its gaps are skipped.
+    """
+    archives, notes = await find_archives(wal, peers)
     voters = len(wal.cluster.inventory.masters) if wal.cluster else _USUAL_VOTERS
-    keys, gap = KeyCounter(), ""
+    keys, gap, next_start = KeyCounter(), "", 0.0
 
     def count_and_select(key: bytes) -> bool:
         keys.add(key)
         return is_wanted(key)
 
     # A member that joined late names its first segment for entry 0, but lacks the early entries. So try each start.
-    starts = sorted({source.segments[0].first_index for source in peers})
-    attempts = [*((peers, start, False) for start in starts), ([newest], newest.segments[0].first_index, True)]
-    has_begun = False
-    for sources, first_index, allows_gaps in attempts:
-        if has_begun and not allows_gaps:
+    starts = {peer.segments[0].first_index for peer in peers}
+    starts |= {segment.first_index for archive in archives for segment in archive.segments}
+    attempts = [*((start, False) for start in sorted(starts)), (peers[0].segments[0].first_index, True)]
+    faults: dict[str, str] = {}
+    for first_index, allows_gaps in attempts:
+        if first_index < next_start and not allows_gaps:
             continue
+        optional = [archive.starting_at(first_index) for archive in archives]
         with open_scratch(spool.path) as scratch:
             inference = WriteInference(scratch, count_and_select, max(0, first_index - 1), voters, allows_gaps)
-            sequence = await wal.read(inference, sources)
+            sequence = await wal.read(inference, peers[:1] if allows_gaps else [*peers, *optional], optional)
             if sequence.used and (allows_gaps or not sequence.stop_reason):
                 if not (inference.has_gap or sequence.stop_reason):  # a late joiner's WAL starts later: no gap
                     gap = ""
-                used = tuple(dict.fromkeys(map(str, sequence.used)))
-                yield WalWrites(inference.finish(), keys.prefix(), used, gap, "" if gap else sequence.end_note)
+                used, end_note = tuple(dict.fromkeys(map(str, sequence.used))), "" if gap else sequence.end_note
+                notes += describe_unread_archives(archives, faults, None if allows_gaps else first_index)
+                writes = WalWrites(inference.finish(), keys.prefix(), used, gap, end_note, "; ".join(notes))
+                yield History(writes, [*peers, *archives], inference.index if allows_gaps else max(0, first_index - 1))
                 return
-            gap, has_begun = sequence.stop_reason, bool(sequence.used)
+            gap = sequence.stop_reason
+            faults |= {str(source): problem for source, problem in sequence.problems.items()}
+            next_start = math.inf if any(peer in sequence.used for peer in peers) else inference.index + 2
     raise RefusedError(f"no WAL can be read: {gap}")
 
 
@@ -91,7 +120,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesDocu
     wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster)
     async with infer_writes(wal, request.wanted.may_want, session.new_spool()) as writes:
         changes = list_changes(writes.log.writes(), writes.prefix, request.wanted)
-    notes = list(filter(None, (writes.gap, writes.end_note, wal.unread_note)))
+    notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
     options = ["-i", str(session.inventory_path)] if session.inventory_path else []
     options += [word for directory in request.wal_directories for word in ("--wal", str(directory))]
     options += ["--identity", str(request.identity)] if request.identity else []

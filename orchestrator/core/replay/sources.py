@@ -10,7 +10,7 @@ import binascii
 import re
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
@@ -85,6 +85,11 @@ class WalSource:
             if earlier := [number for number, segment in enumerate(self.segments) if segment.first_index <= wanted]:
                 return self.segments[earlier[-1] :]
         return ()
+
+    def starting_at(self, index: int) -> WalSource:
+        """Return this copy without the segments before the one with this entry."""
+        earlier = sum(segment.first_index <= index for segment in self.segments)
+        return replace(self, segments=self.segments[max(0, earlier - 1) :])
 
     def is_peer_of(self, other: WalSource) -> bool:
         """Return whether both WALs were in use at the same time, in the same cluster."""
