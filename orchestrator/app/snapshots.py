@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import os
 import posixpath
 import shutil
@@ -17,6 +16,7 @@ from orchestrator.adapters.stores.codec import decrypt, unpack
 from orchestrator.adapters.stores.directory import LocalSnapshot
 from orchestrator.adapters.stores.file_type import STDIN, is_encrypted, is_readable_in_place
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
+from orchestrator.app.replay.histories import find_latest_time
 from orchestrator.app.replay.snapshot import Confirmation, ReplayRequest, replay_snapshot
 from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, errors_with_original_name
@@ -32,7 +32,9 @@ from orchestrator.core.backups.locations import (
     NewestInDirectory,
     parse_snapshot,
 )
-from orchestrator.core.replay.point import Point, parse_point
+from orchestrator.core.replay.bases import BaseChoice
+from orchestrator.core.replay.point import AtRevision, BeforeDeletion, Point, parse_point
+from orchestrator.core.replay.timeline import OutOfReachError
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
 
 
@@ -82,14 +84,16 @@ async def load_snapshot(request: SnapshotRequest, session: Session) -> ReadableS
     The stored file is verified against its checksum file, and the base of a replay in full. The caller verifies the
     pages while it reads them, because that takes one pass, and because `snapshot get` must read a damaged file.
     """
-    before_s = request.replay.latest_base_s if request.replay else math.inf
-    location = await locate_snapshot(request.location, session, before_s)
-    snapshot = await _fetch(location, session)
-    snapshot = _unpack(snapshot, str(location), request.identity, session)
+    if not request.replay:
+        return await _load_stored(await locate_snapshot(request.location, session), request.identity, session)
+    snapshot = await _roll_forward(request, request.replay, session)
     session.cleanup.enter_context(errors_with_original_name(snapshot))
-    if request.replay:
-        snapshot = await _roll_forward(snapshot, request, request.replay, session)
-        session.cleanup.enter_context(errors_with_original_name(snapshot))
+    return snapshot
+
+
+async def _load_stored(location: Location, identity: Path | None, session: Session) -> ReadableSnapshot:
+    snapshot = _unpack(await _fetch(location, session), str(location), identity, session)
+    session.cleanup.enter_context(errors_with_original_name(snapshot))
     return snapshot
 
 
@@ -140,7 +144,7 @@ def _unpack(stored: ReadableSnapshot, name: str, identity: Path | None, session:
         session.reporter.note(f"decompressing {name}")
         unpack(path, spool.part_path("unpacked"), name)
         path = _replace_copy(path, spool.part_path("unpacked"), spool)
-    return replace(stored, path=path, origin=None)  # the masters need the plain file, which only the laptop has
+    return replace(stored, path=path, origin=None, spool=spool)  # only the laptop has the plain file
 
 
 def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
@@ -149,18 +153,32 @@ def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
     return new
 
 
-async def _roll_forward(
-    base: ReadableSnapshot, request: SnapshotRequest, replay: ReplayRequest, session: Session
-) -> ReadableSnapshot:
-    cluster = await session.cluster() if session.needs_hosts or not replay.wal_directories else session.connected
-    wal = await open_wal(replay.wal_directories, request.identity, session.reporter, cluster, base.address)
-    try:
-        return await replay_snapshot(base, replay, wal, session.new_spool())
-    except RefusedError as error:
-        # The error suggests another `--at`, for which `latest` could select a different backup. So name the file.
-        if error.next_step and not isinstance(request.location, LocalLocation):
-            error.next_step = replace(error.next_step, replaced_value=(request.typed, base.address))
-        raise
+async def _roll_forward(request: SnapshotRequest, replay: ReplayRequest, session: Session) -> ReadableSnapshot:
+    """Replay the WAL onto the named file or, among several backups, onto the newest that is older than the point."""
+    choice, is_first = BaseChoice(replay.point), True
+    while True:
+        location = await locate_snapshot(request.location, session, choice.pick)
+        base = await _load_stored(location, request.identity, session)
+        cluster = await session.cluster() if session.needs_hosts or not replay.wal_directories else session.connected
+        wal = await open_wal(replay.wal_directories, request.identity, session.reporter, cluster, base.address)
+        spool = session.new_spool()
+        try:
+            return await replay_snapshot(base, replay, wal, spool, is_named=choice.chosen is None)
+        except RefusedError as error:
+            # The error suggests another `--at`, for which `latest` could select a different backup. So name the file.
+            if error.next_step and not isinstance(request.location, LocalLocation):
+                error.next_step = replace(error.next_step, replaced_value=(request.typed, base.address))
+            choice.rule_out_chosen()
+            if not (isinstance(error, OutOfReachError) and choice.has_candidate):
+                raise
+            if is_first and isinstance(replay.point, AtRevision | BeforeDeletion):  # cheaper than trying each backup
+                choice.narrow(await find_latest_time(replay.point, wal, spool))
+                if not choice.has_candidate:
+                    raise
+        session.reporter.note(f"{base.address} does not lead to the point: trying an older backup")
+        is_first = False
+        if base.spool:
+            base.path.unlink()
 
 
 def save_snapshot(snapshot: ReadableSnapshot, path: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -15,17 +14,24 @@ from orchestrator.adapters.replay.files import RequestRecorder, open_scratch, wr
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.checks import check_replay
+from orchestrator.app.replay.histories import require_newest_history
 from orchestrator.app.replay.real_etcd import RealEtcd, find_real_etcd
 from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
 from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
-from orchestrator.core.replay.point import AtTime, Point, describe_point
+from orchestrator.core.replay.point import AtRevision, BeforeDeletion, Point, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import SourceKind
-from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION, ReplayPosition, locate, snapshot_buckets
+from orchestrator.core.replay.state import (
+    UNCONFIRMED_TRANSACTION,
+    ReplayPosition,
+    locate,
+    snapshot_buckets,
+    too_new_base_error,
+)
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.bbolt import CorruptError
@@ -64,22 +70,25 @@ class ReplayRequest:
     etcd: Path | None = None
     allow_unhashed: bool = False
 
-    @property
-    def latest_base_s(self) -> float:
-        """The time after which a backup is too new to be the base; infinite unless the point is a time."""
-        return self.point.moment.timestamp() if isinstance(self.point, AtTime) else math.inf
-
 
 async def replay_snapshot(
-    source: ReadableSnapshot, request: ReplayRequest, wal: WalAccess, spool: Spool
+    source: ReadableSnapshot, request: ReplayRequest, wal: WalAccess, spool: Spool, *, is_named: bool
 ) -> ReadableSnapshot:
-    """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact."""
+    """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact.
+
+    Revisions can repeat after a restore. If the operator has named the base's file, they are those of its history.
+    """
     base, prefix = _open_base(source, wal.reporter, allow_unhashed=request.allow_unhashed)
+    point = request.point
+    if isinstance(point, AtRevision) and point.revision < base.facts.revision:
+        raise too_new_base_error(point.revision, base.facts.revision)
     real_etcd = _choose_real_etcd(base, wal, request)
     path = spool.part_path("replayed")
     async with _replay_wal(source, base, wal, spool, records_requests=bool(real_etcd)) as replayed:
         replay, sequence = replayed.replay, replayed.sequence
-        position = locate(replay, request.point, prefix, replayed.stop_reason)
+        if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
+            await require_newest_history(point, replay, sequence, prefix, wal, spool)
+        position = locate(replay, point, prefix, replayed.stop_reason)
         checks = await check_replay(replay, sequence, wal)
         wal.reporter.note(f"writing the snapshot of revision {position.revision}")
         writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
@@ -97,7 +106,7 @@ async def replay_snapshot(
         base=source.address,
         base_sha256=base.facts.sha256,
         base_revision=base.facts.revision,
-        point=describe_point(request.point),
+        point=describe_point(point),
         sources=tuple(dict.fromkeys(map(str, sequence.used))),
         wal_directories=tuple(str(directory.absolute()) for directory in request.wal_directories),
         raft_index=position.raft_index,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import os
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -115,18 +114,9 @@ async def newest_backup_at(
 
 
 async def locate_snapshot(
-    requested: Location | NewestInDirectory | LatestScheduled, session: Session, before_s: float = math.inf
+    requested: Location | NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker = newest_good_backup
 ) -> Location:
-    """Return the one file that the operator means. A missing local file is refused before any login.
-
-    Among several backups, this is the cluster's newest good one from before the time ``before_s``, if there is one.
-    """
-
-    def pick(backups: Iterable[StoredBackup], name: str, where: str, step: NextStep, now_s: float) -> StoredBackup:
-        backups = tuple(backups)
-        earlier = [backup for backup in backups if backup.good and backup.taken_at_s <= before_s]
-        return newest_good_backup(earlier if earlier and before_s < now_s else backups, name, where, step, now_s)
-
+    """Return the one file that the operator means. A missing local file is refused before any login."""
     requested = _resolve_local(requested, session)
     if session.needs_hosts:
         _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download

@@ -10,7 +10,7 @@ from crc32c import crc32c
 
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
 from orchestrator.core.replay.replay import Replay
-from orchestrator.core.replay.timeline import Deletions, outside_window_error
+from orchestrator.core.replay.timeline import Deletions, OutOfReachError, outside_window_error
 from orchestrator.errors import RefusedError, suggest_point
 from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
@@ -41,7 +41,7 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
     """
     first, last = replay.base.facts.revision, replay.last_exact_revision
     if stop_reason and not _is_within_replayed_part(replay, point):
-        start = _find_deletion(replay, point, prefix) if isinstance(point, BeforeDeletion) else None
+        start = find_replayed_deletion(replay, point, prefix) if isinstance(point, BeforeDeletion) else None
         nearest = start - 1 if start and first < start <= last else last
         raise RefusedError(
             f"the replay ends early: {stop_reason}; the nearest point is revision {nearest}", suggest_point(nearest)
@@ -55,14 +55,18 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
             revision = replay.clock.revision_at(moment.timestamp(), first, last)
         case BeforeDeletion():
             revision = _deletion_start(replay, point, prefix) - 1
-    name = f"revision {revision}"
     if revision < first:
-        raise outside_window_error(name, "begins with the snapshot; an older backup reaches further back", first)
+        raise too_new_base_error(revision, first)
     if revision > last:
-        raise outside_window_error(name, "ends with the WAL", last)
+        raise outside_window_error(f"revision {revision}", "ends with the WAL", last, OutOfReachError)
     return ReplayPosition(
         replay.machine.history.raft_index(revision) if revision > first else replay.base_index, revision
     )
+
+
+def too_new_base_error(revision: int, base_revision: int) -> RefusedError:
+    limit = "begins with the snapshot; an older backup reaches further back"
+    return outside_window_error(f"revision {revision}", limit, base_revision, OutOfReachError)
 
 
 def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
@@ -76,22 +80,36 @@ def _is_within_replayed_part(replay: Replay, point: Point) -> bool:
     return isinstance(point, AtTime) and point.moment.timestamp() <= last_time_s
 
 
-def _find_deletion(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int | None:
-    deletions, suffix, namespaces = Deletions(), f"/{point.name}".encode(), prefix + b"namespaces/"
-    for version in replay.versions(lambda key: key.endswith(suffix) or key.startswith(namespaces)):
-        deletions.add(parse_key(prefix, version.key), version.value if version.version else None, version.mod_revision)
+def concerns_deletion(point: BeforeDeletion, key: bytes) -> bool:
+    """Return whether ``find_deletion`` may need the writes of a key."""
+    return key.endswith(f"/{point.name}".encode()) or b"/namespaces/" in key
+
+
+def find_deletion(
+    writes: Iterable[tuple[bytes, bytes | None, int]], point: BeforeDeletion, prefix: bytes
+) -> int | None:
+    """Return the revision at which the latest deletion began, among writes of (key, value, revision); None if none."""
+    deletions = Deletions()
+    for key, value, revision in writes:
+        deletions.add(parse_key(prefix, key), value, revision)
     return deletions.find(point)
 
 
+def find_replayed_deletion(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int | None:
+    versions = replay.versions(lambda key: concerns_deletion(point, key))
+    writes = ((version.key, version.value if version.version else None, version.mod_revision) for version in versions)
+    return find_deletion(writes, point, prefix)
+
+
 def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
-    revision, first = _find_deletion(replay, point, prefix), replay.base.facts.revision
+    revision, first = find_replayed_deletion(replay, point, prefix), replay.base.facts.revision
     if revision is None:
-        raise RefusedError(
+        raise OutOfReachError(
             f"no deletion matches {point} from revision {first} to {replay.machine.revision}; "
             "`changes --deleted` lists the deletions, and an older backup reaches further back"
         )
     if revision <= first:  # no revision is suggested, because every one that is in reach is too late
-        raise RefusedError(
+        raise OutOfReachError(
             f"the deletion began at revision {revision}, before the snapshot was taken: name an older backup"
         )
     return revision
