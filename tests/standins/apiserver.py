@@ -2,10 +2,10 @@
 """Stand-in for kube-apiserver, which Debian does not package.
 
 It listens with TLS, reports ready on ``/readyz`` while etcd has a quorum, stores Nodes and Leases in etcd in
-Kubernetes' protobuf format, and writes one key per second. Like the real watch cache, it remembers the newest revision
-that it has seen and the objects at that revision. If etcd's revision goes back (a restore without a restart of the API
-server), it keeps serving the cached objects and refuses every update with 409, until etcd's revision has passed the
-cached one.
+Kubernetes' protobuf format, writes one key per second, and renews its own Lease in kube-system. Like the real watch
+cache, it remembers the newest revision that it has seen and the objects at that revision. If etcd's revision goes back
+(a restore without a restart of the API server), it keeps serving the cached objects and refuses every update with 409,
+until etcd's revision has passed the cached one.
 
 It does not authenticate, authorise, list, watch, validate, compact, serve any other kind, or respond in JSON. It uses
 only the standard library. README.md in this directory lists its environment variables and switches.
@@ -23,7 +23,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from datetime import datetime
+from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -35,6 +35,7 @@ NODES = "/api/v1/nodes/"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"
 NODE_KEYS = "/registry/minions/"
 LEASE_KEYS = "/registry/leases/kube-node-lease/"
+CONTROL_PLANE_LEASE_KEYS = "/registry/leases/kube-system/"
 EVENT_KEYS = "/registry/events/default/"
 EVENTS_KEPT = 600
 ETCD_TIMEOUT_S = 3.0
@@ -138,9 +139,13 @@ def read_switch(key: str, default: str) -> str:
     return values[-1] if values else default
 
 
-def write_events(cache: Cache, name: str) -> None:
-    """Write one key per second, cycling through the same few hundred keys, so that the database stays small."""
-    number = 0
+def keep_writing(cache: Cache, name: str) -> None:
+    """Write one Event per second, and renew the API server's own Lease with every other one.
+
+    The Events cycle through a few hundred keys, so that the database stays small. A real API server renews every 10 s.
+    This one has the pace of the controller manager's Lease, which nothing else stands in for.
+    """
+    number, lease = 0, f"apiserver-{name}"
     while True:
         time.sleep(1)
         if read_switch("writes", "on") != "on":
@@ -150,7 +155,10 @@ def write_events(cache: Cache, name: str) -> None:
         value = kubernetes_objects.object_bytes("v1", "Event", "default", event, f"{name}-{number}")
         try:
             cache.write(EVENT_KEYS + event, value)
-        except UnavailableError as error:
+            if number % 2:
+                renewed = kubernetes_objects.lease_bytes(lease, lease, datetime.now(UTC), "kube-system")
+                cache.update(CONTROL_PLANE_LEASE_KEYS + lease, renewed)
+        except (UnavailableError, ConflictError) as error:
             log(f"cannot write: {error}")
 
 
@@ -243,7 +251,7 @@ def main() -> None:
     host, _, port = environment.get("APISERVER_LISTEN", "0.0.0.0:6443").rpartition(":")
     name = environment.get("APISERVER_NAME", os.uname().nodename)
     Handler.cache = Cache(Etcd(environment["ETCDCTL_ENDPOINTS"], etcd_context))
-    threading.Thread(target=write_events, args=(Handler.cache, name), daemon=True).start()
+    threading.Thread(target=keep_writing, args=(Handler.cache, name), daemon=True).start()
     log(f"serving on {host}:{port}")
     Server((host, int(port)), server_context).serve_forever()
 

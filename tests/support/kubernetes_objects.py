@@ -63,6 +63,11 @@ def object_bytes(api_version: str, kind: str, namespace: str, name: str, uid: st
     return _stored(api_version, kind, _metadata(name, namespace, uid))
 
 
+def configmap_bytes(namespace: str, name: str, uid: str, data: dict[str, str]) -> bytes:
+    entries = b"".join(_message(2, _text(1, key) + _text(2, value)) for key, value in data.items())
+    return _stored("v1", "ConfigMap", _metadata(name, namespace, uid) + entries)
+
+
 def volume_bytes(name: str, driver: str, handle: str, claim: tuple[str, str], storage_class: str = "fast") -> bytes:
     """Return a v1 PersistentVolume of a CSI driver, bound to the claim (namespace, name)."""
     source = _message(22, _text(1, driver) + _text(2, handle))

@@ -60,6 +60,8 @@ class DemoScenario:
         await self.bring_up()
         backed_up = await self.write_and_back_up()
         written_later = await self.write_after_backup()
+        if not (arguments.yourself or arguments.newcomer or arguments.by_hand):
+            await self.show_changes()
         await self.damage()
         if arguments.yourself:
             await self.open_shell(YOURSELF_GREETING)
@@ -87,14 +89,18 @@ class DemoScenario:
         self.cluster.create()
         await self.cluster.switch_on()
         await self.cluster.wait_healthy(self.cluster.masters)
-        await self._wait_for_nodes()
+        await self._wait_for_keys("/registry/minions/", len(self.cluster.site.hosts), "host has registered its Node")
+        await self._wait_for_keys("/registry/leases/kube-system/", masters, "API server has a Lease")
 
-    async def _wait_for_nodes(self) -> None:
-        """Wait until every host has registered. A host without a Node in the backup would look like a new machine."""
+    async def _wait_for_keys(self, prefix: str, count: int, description: str) -> None:
+        """Wait until every host has written its key.
+
+        A host without a Node in the backup would look like a new machine, and a write before any Lease has no time.
+        """
         member, deadline = self.cluster.member(self.cluster.masters[0]), time.monotonic() + 120
-        while len(await asyncio.to_thread(member.pairs, "/registry/minions/")) < len(self.cluster.site.hosts):
+        while len(await asyncio.to_thread(member.pairs, prefix)) < count:
             if time.monotonic() > deadline:
-                raise ScenarioError("not every host has registered its Node")
+                raise ScenarioError(f"not every {description}")
             await asyncio.sleep(0.2)
 
     async def write_and_back_up(self) -> dict[str, bytes]:
@@ -121,11 +127,16 @@ class DemoScenario:
             f"After the backup: writing {WRITES_AFTER_BACKUP} more ConfigMaps, and changing "
             f"{WRITES_AFTER_BACKUP} of the first ones."
         )
-        changed = {key: value + b" (changed)" for key, value in configmaps("before", WRITES_AFTER_BACKUP).items()}
+        changed = configmaps("before", WRITES_AFTER_BACKUP, mode="test")
         member = self.cluster.member(self.cluster.masters[0])
         written = configmaps("after", WRITES_AFTER_BACKUP) | changed
         await asyncio.to_thread(member.put, written)
         return written
+
+    async def show_changes(self) -> None:
+        self.print_heading("What happened to one of them, and when. etcd's write-ahead log tells:")
+        inventory = display_path(self.cluster.inventory)
+        await self.orchestrator("changes", "-i", inventory, "configmap/before-00000", "-n", "demo", "--quiet")
 
     async def damage(self) -> None:
         survivor, *victims = self.cluster.masters
@@ -239,11 +250,11 @@ class DemoScenario:
         await process.wait()
 
 
-def configmaps(prefix: str, count: int) -> dict[str, bytes]:
+def configmaps(prefix: str, count: int, mode: str = "live") -> dict[str, bytes]:
     """Return the keys and values of ``count`` ConfigMaps, as an API server would store them."""
     return {
-        f"{PREFIX}{prefix}-{n:05d}": kubernetes_objects.object_bytes(
-            "v1", "ConfigMap", "demo", f"{prefix}-{n:05d}", f"{prefix}-{n}"
+        f"{PREFIX}{prefix}-{n:05d}": kubernetes_objects.configmap_bytes(
+            "demo", f"{prefix}-{n:05d}", f"{prefix}-{n}", {"mode": mode}
         )
         for n in range(count)
     }

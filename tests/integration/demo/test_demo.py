@@ -81,6 +81,8 @@ def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) ->
     assert process.returncode == 0, output
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
     assert len(re.findall(r"master-\d: 700 of 700 ConfigMaps as before the disaster, 0 others", output)) == 3
+    changes = output.partition("$ orchestrator changes")[2].partition("Disaster")[0]
+    assert re.search(r"\d\d:\d\d:\d\dZ", changes) and " ? " not in changes, changes
     assert "in its own namespaces" not in output
     assert {path.name for path in directory.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
