@@ -84,7 +84,7 @@ class _Log:
         writes = await session.cleanup.enter_async_context(infer_writes(wal, key_filter(kinds), session.new_spool()))
         if any(write.value and encryption_key_name(write.value) for write in writes.log.writes()):
             await keys.fetch()
-        notes = list(filter(None, (writes.gap, writes.end_note, wal.unread_note)))
+        notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
         return cls(session, keys, writes, notes, backup, address, present)
 
     @property
