@@ -17,8 +17,10 @@ from orchestrator.adapters.stores.directory import LocalSnapshot
 from orchestrator.adapters.stores.file_type import STDIN, is_encrypted, is_readable_in_place
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
 from orchestrator.app.replay.histories import find_latest_time
+from orchestrator.app.replay.kinds import resolve_point
 from orchestrator.app.replay.snapshot import Confirmation, ReplayRequest, replay_snapshot
 from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import locate_snapshot
@@ -78,7 +80,7 @@ def parse_at(text: str, namespaces: Sequence[str]) -> Point:
     return parse_point(text, datetime.now(), namespaces[0] if len(namespaces) == 1 else "")
 
 
-async def load_snapshot(request: SnapshotRequest, session: Session) -> ReadableSnapshot:
+async def load_snapshot(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> ReadableSnapshot:
     """Locate, fetch, decrypt, decompress and roll forward. The result lasts as long as the session.
 
     The stored file is verified against its checksum file, and the base of a replay in full. The caller verifies the
@@ -86,7 +88,7 @@ async def load_snapshot(request: SnapshotRequest, session: Session) -> ReadableS
     """
     if not request.replay:
         return await _load_stored(await locate_snapshot(request.location, session), request.identity, session)
-    snapshot = await _roll_forward(request, request.replay, session)
+    snapshot = await _roll_forward(request, request.replay, keys or KeySource(session, None), session)
     session.cleanup.enter_context(errors_with_original_name(snapshot))
     return snapshot
 
@@ -153,7 +155,9 @@ def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
     return new
 
 
-async def _roll_forward(request: SnapshotRequest, replay: ReplayRequest, session: Session) -> ReadableSnapshot:
+async def _roll_forward(
+    request: SnapshotRequest, replay: ReplayRequest, keys: KeySource, session: Session
+) -> ReadableSnapshot:
     """Replay the WAL onto the named file or, among several backups, onto the newest that is older than the point."""
     choice, is_first = BaseChoice(replay.point), True
     while True:
@@ -161,6 +165,10 @@ async def _roll_forward(request: SnapshotRequest, replay: ReplayRequest, session
         base = await _load_stored(location, request.identity, session)
         cluster = await session.cluster() if session.needs_hosts or not replay.wal_directories else session.connected
         wal = await open_wal(replay.wal_directories, request.identity, session.reporter, cluster, base.address)
+        if isinstance(replay.point, BeforeDeletion):  # encryption at rest hides when a deletion began
+            known = await keys.fetch()
+            wal = replace(wal, decrypt=known.try_decrypt)
+            replay = replace(replay, point=resolve_point(replay.point, base.path, known))
         spool = session.new_spool()
         try:
             return await replay_snapshot(base, replay, wal, spool, is_named=choice.chosen is None)

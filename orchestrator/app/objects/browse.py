@@ -62,7 +62,7 @@ async def list_objects(request: ListRequest, session: Session) -> ObjectCounts |
 
 async def get_objects(request: GetRequest, session: Session) -> Export:
     keys = await KeySource.open(request.encryption_config, session)
-    store = await _open_store(request.snapshot, session)
+    store = await _open_store(request.snapshot, session, keys)
     with interruptible():
         queries = reading.build_queries(store, request.what, [request.namespace], keys.known)
         stored = reading.find_objects(store, queries)
@@ -81,8 +81,8 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
         return _export(list(objects), request.output_format, session)
 
 
-async def _open_store(request: SnapshotRequest, session: Session) -> ObjectStore:
-    source = await load_snapshot(request, session)
+async def _open_store(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> ObjectStore:
+    source = await load_snapshot(request, session, keys)
     show_replay(source, session)
     with interruptible():
         return reading.open_object_store(source.path, session.reporter)

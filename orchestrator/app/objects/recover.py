@@ -113,7 +113,7 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     created: tuple[ObjectKey, ...] = ()
     match request.source:
         case SnapshotRequest():
-            snapshot = await load_snapshot(request.source, session)
+            snapshot = await load_snapshot(request.source, session, keys)
         case HistoryRequest():
             snapshot = await reconstruct_objects(request.source, keys, session)
         case UndoRequest():

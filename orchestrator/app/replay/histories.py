@@ -17,6 +17,7 @@ from orchestrator.core.replay.sources import SourceKind, WalSource
 from orchestrator.core.replay.state import concerns_deletion, find_deletion, find_replayed_deletion
 from orchestrator.core.replay.timeline import RevisionClock
 from orchestrator.errors import RefusedError, suggest_command, suggest_point
+from orchestrator.kubernetes.fields import Decrypt
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,9 @@ async def require_newest_history(
     """Raise RefusedError if the point may also be in a history after the replayed one, which no replay can enter."""
     if not sequence.used:
         return
-    revision = point.revision if isinstance(point, AtRevision) else find_replayed_deletion(replay, point, prefix)
+    revision = (
+        point.revision if isinstance(point, AtRevision) else find_replayed_deletion(replay, point, prefix, wal.decrypt)
+    )
     time_s = replay.clock.time_at(revision or replay.machine.revision)
     looks_live = sequence.used[-1].kind is SourceKind.LIVE
     if revision and wal.unread and not any(source.kind is SourceKind.LIVE for source in wal.sources):
@@ -108,7 +111,7 @@ async def _search(
             continue
         try:
             async with infer_history(wal, copies, is_wanted, spool) as history:
-                searches.append(_search_history(point, history))
+                searches.append(_search_history(point, history, wal.decrypt))
         except RefusedError as error:
             searches.append(_Search(copies, None, error.message, RevisionClock()))
         if searches[-1].revision is not None:
@@ -116,13 +119,13 @@ async def _search(
     return searches
 
 
-def _search_history(point: AtRevision | BeforeDeletion, history: History) -> _Search:
+def _search_history(point: AtRevision | BeforeDeletion, history: History, decrypt: Decrypt) -> _Search:
     log, missing = history.writes.log, history.writes.gap
     if history.skipped_entries and not missing:
         missing = f"the WAL in {history.copies[0]} does not reach back to its beginning"
     if isinstance(point, BeforeDeletion):
         writes = ((write.key, write.value, write.revision) for write in log.writes())
-        return _Search(history.copies, find_deletion(writes, point, history.writes.prefix), missing, log.clock)
+        return _Search(history.copies, find_deletion(writes, point, history.writes.prefix, decrypt), missing, log.clock)
     if log.first_revision <= point.revision <= log.last_revision:
         return _Search(history.copies, point.revision, "", log.clock)
     # An entry makes at most one revision, so the skipped entries cannot span a revision bump.

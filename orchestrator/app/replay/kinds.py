@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.objects.resource_names import resolve_custom_resource
 from orchestrator.core.replay.edits import ObjectReader
 from orchestrator.core.replay.point import BeforeDeletion, Point
@@ -27,8 +29,10 @@ def definitions_in(snapshot: ParsedSnapshot, keys: EncryptionKeys) -> list[Any]:
     return list(filter(None, (reader.read(value, key) for key, value in values.items())))
 
 
-def resolve_point(point: Point, snapshot: ParsedSnapshot, keys: EncryptionKeys) -> Point:
+def resolve_point(point: Point, snapshot: Path, keys: EncryptionKeys) -> Point:
     if not isinstance(point, BeforeDeletion) or find_resource(point.resource, {*BUILT_IN_RESOURCES}):
         return point
-    resource = resolve_custom_resource(point.resource, definitions_in(snapshot, keys))
+    resource = resolve_custom_resource(
+        point.resource, definitions_in(open_snapshot(snapshot, allow_unhashed=True), keys)
+    )
     return replace(point, resource=resource or point.resource)

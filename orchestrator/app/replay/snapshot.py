@@ -88,7 +88,7 @@ async def replay_snapshot(
         replay, sequence = replayed.replay, replayed.sequence
         if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
-        position = locate(replay, point, prefix, replayed.stop_reason)
+        position = locate(replay, point, prefix, replayed.stop_reason, wal.decrypt)
         checks = await check_replay(replay, sequence, wal)
         wal.reporter.note(f"writing the snapshot of revision {position.revision}")
         writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))

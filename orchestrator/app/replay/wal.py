@@ -26,6 +26,7 @@ from orchestrator.core.text import printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
+from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.ports import Reporter
 
 MAX_LISTING_BYTES = 32 << 20
@@ -40,6 +41,7 @@ class WalAccess:
         cluster: The connected cluster; None if the command works only with files.
         facts_by_host: The facts of the masters that responded.
         unread: For each master whose WALs could not be listed, the reason.
+        decrypt: For values that are encrypted at rest.
     """
 
     sources: Sequence[WalSource]
@@ -48,6 +50,7 @@ class WalAccess:
     facts_by_host: Mapping[str, HostFacts] = field(default_factory=dict)
     unread: Mapping[str, str] = field(default_factory=dict)
     identity: Path | None = None
+    decrypt: Decrypt = without_keys
 
     @property
     def unread_note(self) -> str:

@@ -45,9 +45,10 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
     The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
     """
     cluster, spool, counter = await session.cluster(), session.new_spool(), KeyCounter()
-    present = open_snapshot(await take_present_snapshot(cluster, spool), counter)
+    path = await take_present_snapshot(cluster, spool)
+    present = open_snapshot(path, counter)
     past = Past(present, None, counter.prefix(), (await keys.fetch()).try_decrypt)
-    points = [resolve_point(point, present, keys.known) for point in request.points]
+    points = [resolve_point(point, path, keys.known) for point in request.points]
     with suppress(RefusedError):
         return _write_reconstruction(past, points, spool)
     wal = await open_wal(request.wal_directories, request.identity, cluster.reporter, cluster)
@@ -57,6 +58,8 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
                 f"the deletion is older than the members' history, and the WAL is incomplete: {writes.gap}"
                 "; name a backup with --snapshot"
             )
+        if writes.start_note:
+            session.warn(writes.start_note)
         return _write_reconstruction(replace(past, log=writes.log), points, spool)
 
 

@@ -16,6 +16,7 @@ from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import revision_key, split_entry
 from orchestrator.etcd.requests import AlarmChange, Compaction, LeaseGrant, LeaseRevoke
+from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.kubernetes.registry import parse_key
 
 UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
@@ -33,7 +34,9 @@ class ReplayPosition:
     revision: int
 
 
-def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> ReplayPosition:
+def locate(
+    replay: Replay, point: Point, prefix: bytes, stop_reason: str, decrypt: Decrypt = without_keys
+) -> ReplayPosition:
     """Return the position of a point. ``prefix`` is Kubernetes' key prefix, such as `/registry/`.
 
     ``stop_reason`` says why the replay stopped before the end of the WAL, if it did. Raises RefusedError if the point
@@ -41,7 +44,7 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
     """
     first, last = replay.base.facts.revision, replay.last_exact_revision
     if stop_reason and not _is_within_replayed_part(replay, point):
-        start = find_replayed_deletion(replay, point, prefix) if isinstance(point, BeforeDeletion) else None
+        start = find_replayed_deletion(replay, point, prefix, decrypt) if isinstance(point, BeforeDeletion) else None
         nearest = start - 1 if start and first < start <= last else last
         raise RefusedError(
             f"the replay ends early: {stop_reason}; the nearest point is revision {nearest}", suggest_point(nearest)
@@ -54,7 +57,7 @@ def locate(replay: Replay, point: Point, prefix: bytes, stop_reason: str) -> Rep
         case AtTime(moment):
             revision = replay.clock.revision_at(moment.timestamp(), first, last)
         case BeforeDeletion():
-            revision = _deletion_start(replay, point, prefix) - 1
+            revision = _deletion_start(replay, point, prefix, decrypt) - 1
     if revision < first:
         raise too_new_base_error(revision, first)
     if revision > last:
@@ -86,23 +89,23 @@ def concerns_deletion(point: BeforeDeletion, key: bytes) -> bool:
 
 
 def find_deletion(
-    writes: Iterable[tuple[bytes, bytes | None, int]], point: BeforeDeletion, prefix: bytes
+    writes: Iterable[tuple[bytes, bytes | None, int]], point: BeforeDeletion, prefix: bytes, decrypt: Decrypt
 ) -> int | None:
     """Return the revision at which the latest deletion began, among writes of (key, value, revision); None if none."""
     deletions = Deletions()
     for key, value, revision in writes:
-        deletions.add(parse_key(prefix, key), value, revision)
+        deletions.add(parse_key(prefix, key), value and decrypt(value, key), revision)
     return deletions.find(point)
 
 
-def find_replayed_deletion(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int | None:
+def find_replayed_deletion(replay: Replay, point: BeforeDeletion, prefix: bytes, decrypt: Decrypt) -> int | None:
     versions = replay.versions(lambda key: concerns_deletion(point, key))
     writes = ((version.key, version.value if version.version else None, version.mod_revision) for version in versions)
-    return find_deletion(writes, point, prefix)
+    return find_deletion(writes, point, prefix, decrypt)
 
 
-def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes) -> int:
-    revision, first = find_replayed_deletion(replay, point, prefix), replay.base.facts.revision
+def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes, decrypt: Decrypt) -> int:
+    revision, first = find_replayed_deletion(replay, point, prefix, decrypt), replay.base.facts.revision
     if revision is None:
         raise OutOfReachError(
             f"no deletion matches {point} from revision {first} to {replay.machine.revision}; "

@@ -94,11 +94,6 @@ class RevisionClock:
         count = bisect_right(table.revisions, revision)
         return table.times_s[count] if count < len(table.times_s) else None
 
-    def time_after(self, revision: int) -> float | None:
-        """Return the time of the first renewal after a revision; None if there is none."""
-        count = bisect_right(self._revisions, revision)
-        return self._times_s[count] if count < len(self._times_s) else None
-
     @property
     def first_time_s(self) -> float | None:
         return next(iter(self._table.times_s), None)

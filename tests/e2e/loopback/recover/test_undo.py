@@ -99,6 +99,19 @@ def test_crd_comes_back_with_its_objects(plane, namespace):
     assert not changes(before, state(plane, namespace, "gadgets.undo.example.org"))
 
 
+def test_encrypted_secret_with_a_finalizer_is_read_before_its_deletion_began(plane, namespace):
+    held = settings("held", "Secret", key="value")
+    held["metadata"]["finalizers"] = ["example.org/hold"]
+    apply(plane, namespace, held)
+    plane.kubectl("delete", "secret/held", f"--namespace={namespace}", "--wait=false")
+    plane.kubectl("patch", "secret/held", f"--namespace={namespace}", '--patch={"metadata": {"finalizers": null}}')
+
+    (deletion,) = json.loads(show(plane, "secret/held", "--deleted", "--json"))["changes"]
+    ended = undo(plane, deletion, "--snapshot", plane.folder / "snapshot.db")
+    assert ended.code == 0, ended
+    assert get(plane, "secret/held", namespace)["metadata"]["finalizers"] == ["example.org/hold"]
+
+
 def _act_at_random(plane, namespace, generator, step):
     """Run one kubectl command on one group of objects, so that two commands for different groups never conflict."""
     group = f"g{step}"
