@@ -13,8 +13,6 @@ from typing import Any
 
 from tests.unit.cli.typed import commands
 
-COMMANDS = {" ".join(path): command for path, command in commands()}
-
 _LABELLED = re.compile(r"^ *(?:next:?|or:|to undo:?|rollback|finish) +(orchestrator .*)$", re.MULTILINE)
 _UNLABELLED = re.compile(r"^ +(orchestrator (?:recover|plan) -.*|orchestrator recover .*)$", re.MULTILINE)
 _IN_JSON = re.compile(r'^ *"next": ("orchestrator .*"),?$', re.MULTILINE)
@@ -41,12 +39,18 @@ class Parsed:
 
 
 @cache
+def all_commands() -> dict[str, Any]:
+    """Load the commands on first use, so that a test can replace an adapter before they import it."""
+    return {" ".join(path): command for path, command in commands()}
+
+
+@cache
 def parse(words: tuple[str, ...]) -> Parsed:
     """Parse arguments as the real command line does, without running anything. Raises Typer's errors."""
-    count = max((count for count in (1, 2) if " ".join(words[:count]) in COMMANDS), default=0)
+    count = max((count for count in (1, 2) if " ".join(words[:count]) in all_commands()), default=0)
     assert count, f"there is no command {words}"
     name = " ".join(words[:count])
-    command, arguments = COMMANDS[name], words[count:]
+    command, arguments = all_commands()[name], words[count:]
     context = command.make_context("orchestrator", list(arguments))
     assert not context.args, f"{words} has extra arguments"
     values, _, order = command.make_parser(context).parse_args(list(arguments))
@@ -71,7 +75,7 @@ def assert_next_steps(typed: Sequence[object], code: int, out: str, err: str = "
 
 def _assert_can_run(words: tuple[str, ...], typed: tuple[str, ...], *, is_lasting: bool) -> None:
     if words[-1] == "--help":
-        assert " ".join(words[:-1]) in ("", "snapshot", *COMMANDS), "there is no such command"
+        assert " ".join(words[:-1]) in ("", "snapshot", *all_commands()), "there is no such command"
         return
     suggested, cause = parse(words), parse(typed)
     assert suggested.twice <= cause.twice, f"it repeats {set(suggested.twice)}"

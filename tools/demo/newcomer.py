@@ -62,7 +62,8 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
 
     operator.run_command(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
     operator.run_command("check", 0, "quorum-lost", "0 blockers")
-    operator.run_command("plan --snapshot backup.db --summary", 0, "outage", "point of no return", "next: ")
+    saving = ("next: orchestrator restore", "--at end", "or: orchestrator restore")
+    operator.run_command("plan --snapshot backup.db --summary", 0, "outage", "point of no return", *saving)
     with operator.start_command(
         "restore --snapshot backup.db", 130, "interrupted", "next: orchestrator resume"
     ) as terminal:

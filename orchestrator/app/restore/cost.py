@@ -103,9 +103,10 @@ async def compute_cost(
         prefix=contents.prefix,
         counts=count_objects(contents, None),
     )
-    if member is None and replay:  # the plan states the loss, from the WAL
+    # Without a quorum, a member may not have applied its last entries. It would look like another cluster.
+    if replay and not (member and (member.member.has_quorum or member.member.revision > replay.revision)):
         lost_s = None if replay.revision == replay.end_revision and not replay.end_note else cost.lost_s
-        return DetailedCost(cost.model_copy(update={"reason": "no member responds", "lost_s": lost_s}))
+        return DetailedCost(cost.model_copy(update={"reason": "no member has later data", "lost_s": lost_s}))
     if member is None:
         return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
     comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name)

@@ -89,7 +89,8 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
-    live_revision = max(facts.member.revision for facts in masters.values())
+    # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
+    live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
     fields["wal_hint"] = "" if source.replay else describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)

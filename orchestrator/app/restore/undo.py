@@ -41,6 +41,7 @@ from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
 from orchestrator.errors import (
     LockedError,
+    NextStep,
     NotConfirmedError,
     RefusedError,
     UnreachableError,
@@ -219,7 +220,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.plan.run, undo.other_runs)
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(
-            f"run {run} has changed since its plan was shown", suggest_command(undo.kind, run), is_lasting=False
+            f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
         )
     return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
@@ -231,6 +232,11 @@ async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFact
         return observation.facts_by_host
     refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
     return observation.facts_by_host
+
+
+def _suggest_again(undo: PlannedUndo) -> NextStep:
+    overrides = (word for name in undo.plan.overrides for word in ("--override", name))
+    return suggest_command(undo.kind, undo.target.plan.run, *overrides)
 
 
 def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -317,4 +323,4 @@ async def _fence(undo: PlannedUndo) -> None:
                 suggest_command("status", run),
             )
         reason = f"{result.busy_with} is still running" if result.busy_with else f"{result.failure}: {result.detail}"
-        raise UnreachableError(f"{name}: {reason}", suggest_command(undo.kind, run))
+        raise UnreachableError(f"{name}: {reason}", _suggest_again(undo))

@@ -14,11 +14,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.support.next_steps import assert_next_steps
+from tests.support.next_steps import all_commands, assert_next_steps
 
 PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
+all_commands()  # load them now, and not while a benchmark times a command
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,11 @@ from orchestrator.errors import (
     suggest_point,
     suggest_retry,
 )
-from tests.support.next_steps import COMMANDS, assert_next_steps
+from tests.support.next_steps import all_commands, assert_next_steps
 from tests.unit.cli.typed import takes
 from tests.unit.source import SOURCES, calls_of, modules_with, nodes_of
+
+COMMANDS = all_commands()
 
 
 def having(option):
