@@ -13,7 +13,15 @@ from typing import Any, NamedTuple
 
 Json = Any
 
-CONTROL_PLANE_MANAGERS = frozenset(("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet"))
+CONTROL_PLANE_MANAGERS = frozenset(
+    (
+        "api-priority-and-fairness-config-producer-v1",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kubelet",
+    )
+)
 _CLOCK_SLACK_S = 2.0
 """A manager's time is cut to whole seconds, and comes from another master's clock."""
 

@@ -155,7 +155,8 @@ class ActionFinder:
         if edit.release not in self._by_release or _begins_helm_command(edit):
             return None
         action, pause_s = self._by_release[edit.release]
-        return action if edit.author.name in ("", action.author) and _is_within(action, edit, pause_s) else None
+        is_same_tool = edit.author.name.lower() in ("", action.author.lower())  # Helm 4 writes its records as "Helm"
+        return action if is_same_tool and _is_within(action, edit, pause_s) else None
 
     def _author_action(self, edit: Edit) -> Action | None:
         """Return the author's current burst. Writes without an author, such as deletions, form bursts of their own."""
@@ -172,7 +173,7 @@ def _burst_name(edit: Edit) -> str:
 
 
 def _is_typed(author: str) -> bool:
-    return author.startswith(("kubectl", "helm"))
+    return author.startswith("kubectl") or author.lower() == "helm"
 
 
 def _begins_helm_command(edit: Edit) -> bool:

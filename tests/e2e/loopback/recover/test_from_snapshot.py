@@ -12,6 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import pytest
+
 from orchestrator.kubernetes.fields import CBOR_PREFIX
 from tests.e2e.lab.laptop import FinishedCommand
 from tests.e2e.loopback.recover.cluster import WORKFLOW, changes, create, get, orchestrator
@@ -168,6 +170,7 @@ def test_server_url_with_path_prefix_is_supported(plane: ControlPlane, tmp_path:
     assert get(plane, "cm/prices")
 
 
+@pytest.mark.full
 def test_snapshot_of_another_cluster_needs_override(plane: ControlPlane, tmp_path: Path) -> None:
     with ControlPlane(tmp_path, plane.programs, "--service-cluster-ip-range=10.200.0.0/16") as other:
         words = ("svc/web", "-n", "shop", "--confirm", NAME)
@@ -217,6 +220,7 @@ def test_namespace_object_is_compared_and_token_needs_its_service_account(plane:
     assert get(plane, "namespace/meshed")["metadata"]["labels"]["injection"] == "on"
 
 
+@pytest.mark.full
 def test_snapshot_taken_during_deletion_is_refused(plane: ControlPlane) -> None:
     plane.kubectl("create", "namespace", "going")
     create(plane, "ConfigMap", "slow", namespace="going")
@@ -233,6 +237,7 @@ def test_snapshot_taken_during_deletion_is_refused(plane: ControlPlane) -> None:
     assert (ended.code, bool(get(plane, "cm/slow", "going"))) == (0, True), ended
 
 
+@pytest.mark.full
 def test_missing_cluster_scoped_objects_are_reported_with_recovery_command(plane: ControlPlane) -> None:
     plane.kubectl("apply", f"--filename={MANIFESTS}/needy.yml")
     plane.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/copy", "--namespace=needy", "--timeout=90s")

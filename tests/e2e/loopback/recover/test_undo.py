@@ -99,6 +99,7 @@ def test_crd_comes_back_with_its_objects(plane, namespace):
     assert not changes(before, state(plane, namespace, "gadgets.undo.example.org"))
 
 
+@pytest.mark.full
 def test_encrypted_secret_with_a_finalizer_is_read_before_its_deletion_began(plane, namespace):
     held = settings("held", "Secret", key="value")
     held["metadata"]["finalizers"] = ["example.org/hold"]
@@ -169,7 +170,7 @@ def test_helm_uninstall_is_undone_and_helm_knows_the_release_again(plane, namesp
     helm("uninstall", "web")
 
     listed = actions(plane, "-n", namespace)
-    assert [action["author"] for action in listed[1:]] == ["helm"] * 3
+    assert [action["author"].lower() for action in listed[1:]] == ["helm"] * 3
     ended = undo(plane, listed[-1])
     assert ended.code == 0, ended
     assert not changes(before, state(plane, namespace))
@@ -177,3 +178,13 @@ def test_helm_uninstall_is_undone_and_helm_knows_the_release_again(plane, namesp
         "superseded",
         "deployed",
     ]
+
+
+@pytest.mark.full
+def test_created_objects_stay_until_the_printed_command_deletes_them(plane, namespace):
+    apply(plane, namespace, settings("new"))
+    ended = undo(plane, actions(plane, "cm/new", "-n", namespace)[-1], "--json")
+    assert (ended.code, bool(get(plane, "cm/new", namespace))) == (0, True), ended
+    (command,) = json.loads(ended.out)["delete_commands"]
+    subprocess.run([plane.programs["kubectl"], *shlex.split(command)[1:]], check=True)
+    assert not get(plane, "cm/new", namespace)

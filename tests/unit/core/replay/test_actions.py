@@ -42,7 +42,7 @@ class Cluster(ApiServer):
 
     def record(self, status, version=1):
         labels = {"owner": "helm", "name": "web", "status": status}
-        return self.put(f"secrets/pay/sh.helm.release.v1.web.v{version}", "helm", labels=labels)
+        return self.put(f"secrets/pay/sh.helm.release.v1.web.v{version}", "Helm", labels=labels)
 
     def found(self, first=0):
         self.pause()
