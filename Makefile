@@ -79,8 +79,9 @@ sim: $(VENV_READY)
 programs: $(VENV_READY)
 	@.venv/bin/python -m tools.programs
 
+# e2e-wheel runs the comparison with ssh, on the asyncssh that users get.
 integration: programs
-	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not full' tests/integration
+	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not full' --ignore tests/integration/ssh/test_openssh.py tests/integration
 
 # --- With root ---
 

@@ -1,8 +1,8 @@
 """Settings and fixtures for all test tiers."""
 
+import gc
 import os
 import signal
-from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -26,16 +26,18 @@ settings.register_profile(
 settings.load_profile("steady")
 
 
+def pytest_sessionstart():
+    gc.disable()  # imports and test items live to the end, and scanning them is slow
+
+
+def pytest_collection_finish():
+    gc.freeze()
+    gc.enable()
+
+
 def pytest_addoption(parser):
     parser.addoption("--every-shell", action="store_true", help="test each host script with every shell")
     parser.addoption("--all-points", action="store_true", help="simulate a fault at every point, not at a sample")
-
-
-@pytest.fixture(autouse=True)
-def _restore_environment():
-    """Restore os.environ after each test, because a command that runs in-process may set variables."""
-    with mock.patch.dict(os.environ):
-        yield
 
 
 @pytest.fixture(scope="session")

@@ -101,6 +101,7 @@ def test_two_values_of_one_label_are_refused(snapshot: Path, tmp_path: Path) -> 
     assert (result.returncode, "no cluster has both" in result.stderr) == (64, True)
 
 
+@pytest.mark.full
 def test_hung_cluster_stops_at_time_limit(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")

@@ -38,6 +38,7 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Path:
         (("tls://127.0.0.1:1", "--identity", "key"), "--identity is not sent to Dask workers"),
     ],
 )
+@pytest.mark.full
 def test_scheduler_needs_tls(words: tuple[str, ...], message: str, fleet: Path, tmp_path: Path) -> None:
     command = argv("verify", fleet, "--scheduler", *words)
     result = subprocess.run(command, env=environment(tmp_path), capture_output=True, text=True, check=False)

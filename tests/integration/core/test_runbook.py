@@ -114,6 +114,7 @@ def test_every_code_block_is_valid_shell(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", PLANS)
+@pytest.mark.full
 def test_every_step_and_check_on_the_page_has_a_file(name: str, tmp_path: Path) -> None:
     plan = with_state_under(PLANS[name], tmp_path)
     directories = {host: prepare_host(plan, host) for host in runbook_hosts(plan)}

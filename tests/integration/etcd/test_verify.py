@@ -151,6 +151,7 @@ def test_all_damage_is_counted_but_descriptions_are_limited(intact: bytes) -> No
     assert len(report.damages) == min(report.damage_count, MAX_DESCRIBED)
 
 
+@pytest.mark.full
 def test_no_mutant_loses_keys_unnoticed(intact: bytes) -> None:
     """Every mutant without a matching sha256 is refused, and every accepted mutant keeps all its keys.
 

@@ -268,6 +268,7 @@ async def test_faulty_sender_is_reported_even_if_replaced_immediately(site: Rela
 
 
 @pytest.mark.parametrize("flood", ["yes >&2", "cat /dev/zero"])
+@pytest.mark.full
 async def test_flooding_host_does_not_block_others(
     site: RelaySite, flood: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -400,6 +401,7 @@ async def test_interrupted_transfer_resends_little(site: RelaySite) -> None:
 
 
 @pytest.mark.parametrize("site", [{"reconnect_s": 2}], ids=["impatient"], indirect=True)
+@pytest.mark.full
 async def test_dead_host_in_the_middle_does_not_stop_others(site: RelaySite) -> None:
     path = write_sample_file(site.directory / "source", 30_000_000)
 

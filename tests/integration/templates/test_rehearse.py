@@ -88,6 +88,7 @@ def test_claimed_host_is_refused(host: FakeHost) -> None:
 
 
 @ONE_SHELL
+@pytest.mark.full
 def test_file_that_etcd_refuses_leaves_nothing(host: FakeHost) -> None:
     upload_binaries(host)
     assert prepare(host, "etcd", "etcdutl").returncode == 0
@@ -98,6 +99,7 @@ def test_file_that_etcd_refuses_leaves_nothing(host: FakeHost) -> None:
     assert {path.name for path in host.folder.iterdir()} == {"run"}
 
 
+@pytest.mark.full
 def test_etcd_ignores_environment_settings(host: FakeHost, tmp_path: Path) -> None:
     assert prepare(host, *upload_binaries(host)).returncode == 0
     shutil.copy(snapshots.make_snapshot(tmp_path, keys=3, value_bytes=20), host.folder / "snapshot.db")

@@ -35,8 +35,8 @@ async def test_successful_program_is_done_and_has_private_log(log: Path) -> None
     assert stat.S_IMODE(log.stat().st_mode) == 0o600
 
 
-async def test_program_gets_only_given_environment(log: Path) -> None:
-    os.environ["ORCHESTRATOR_SUDO_PASSWORD_FILE"] = "/secret"
+async def test_program_gets_only_given_environment(monkeypatch, log: Path) -> None:
+    monkeypatch.setenv("ORCHESTRATOR_SUDO_PASSWORD_FILE", "/secret")
     try:
         assert "/secret" not in (await run_shell("env", log)).log
     finally:

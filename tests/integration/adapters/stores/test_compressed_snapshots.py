@@ -145,6 +145,7 @@ def test_unsupported_file_type_is_identified(magic: bytes, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("content", [SNAPSHOT, gzip.compress(SNAPSHOT)], ids=["plain", "packed"])
+@pytest.mark.full
 def test_snapshot_is_read_from_stdin(content: bytes) -> None:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", "inspect", "-"]
     result = subprocess.run(argv, input=content, capture_output=True, check=False)
