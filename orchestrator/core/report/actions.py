@@ -15,6 +15,7 @@ from orchestrator.core.objects.resource_names import singular_name
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.replay.actions import Action
 from orchestrator.core.replay.changes import ChangeVerb
+from orchestrator.core.replay.clocks import MAX_PAUSE_S
 from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.report.changes import ActionChange, ActionEntry
 from orchestrator.core.text import format_utc, pluralize
@@ -46,12 +47,14 @@ class ActionFormat:
     def entry(self, action: Action, listed: Sequence[Edit]) -> ActionEntry:
         first, last = action.span
         time_s = first.author.time_s or first.write.time_s
+        until_s = first.author.time_s or first.write.until_s
         undo = ("orchestrator", "recover", *self.options, "--undo", f"{first.revision}-{last.revision}")
         own = set(map(id, action.edits))
         return ActionEntry(
             first_revision=first.revision or None,
             last_revision=last.revision or None,
             time_utc=None if time_s is None else format_utc(time_s),
+            latest_time_utc=format_utc(until_s) if time_s and until_s and until_s - time_s > MAX_PAUSE_S else None,
             author=action.author,
             changes=tuple(self._change(edit, action, is_own=id(edit) in own) for edit in listed),
             other_changes=len(own - set(map(id, listed))),
@@ -131,7 +134,8 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     """Yield a heading, a line for each change, and the command that undoes them all."""
     first, last = action.first_revision or "?", action.last_revision or "?"
     revisions = f"revision {first}" if first == last else f"revisions {first}-{last}"
-    yield f"{action.time_utc or 'time unknown'}  {revisions}, {_describe_author(action)}"
+    time = " to ".join(filter(None, (action.time_utc, action.latest_time_utc))) or "time unknown"
+    yield f"{time}  {revisions}, {_describe_author(action)}"
     is_whole = any(change.diff for change in action.changes)
     shown = action.changes if is_whole else action.changes[:_MAX_CHANGES]
     for change in shown:

@@ -67,6 +67,7 @@ class ActionEntry(Frozen):
     """A burst of writes by one person or tool.
 
     Attributes:
+        latest_time_utc: If the time is known only roughly, the action began between ``time_utc`` and this.
         author: The field manager, which names a tool. It is empty if none is recorded, as for a deletion.
         changes: The changes that match the command's filters.
         other_changes: The number of the action's other changes. ``undo`` undoes those too.
@@ -76,6 +77,7 @@ class ActionEntry(Frozen):
     first_revision: int | None
     last_revision: int | None
     time_utc: str | None
+    latest_time_utc: str | None
     author: str
     changes: tuple[ActionChange, ...]
     other_changes: int

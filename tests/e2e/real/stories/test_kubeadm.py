@@ -62,3 +62,8 @@ def test_namespace_from_after_the_backup_comes_back_as_it_was_before_its_deletio
     assert {"sequence", "revisions", "live-hash"} <= {check["name"] for check in checks if check["has_passed"]}, checks
     assert read_price(real) == "4"
     assert real.objects("secrets")[f"{NAMESPACE}/token"]["data"] == {"key": "dmFsdWU="}
+
+    write_price(scene, "5")
+    edit = laptop.json("changes", *inventory, "configmap/prices", "-n", NAMESPACE, "--since", "10m")["actions"][-1]
+    laptop.json(*shlex.split(edit["undo"])[1:], "--confirm", real.machines.name)
+    assert read_price(real) == "4"

@@ -37,10 +37,7 @@ async def test_successful_program_is_done_and_has_private_log(log: Path) -> None
 
 async def test_program_gets_only_given_environment(monkeypatch, log: Path) -> None:
     monkeypatch.setenv("ORCHESTRATOR_SUDO_PASSWORD_FILE", "/secret")
-    try:
-        assert "/secret" not in (await run_shell("env", log)).log
-    finally:
-        del os.environ["ORCHESTRATOR_SUDO_PASSWORD_FILE"]
+    assert "/secret" not in (await run_shell("env", log)).log
 
 
 async def test_failed_program_has_exit_code_and_log(log: Path) -> None:
