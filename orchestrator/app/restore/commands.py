@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.cost import scan_snapshot
-from orchestrator.app.restore.planning import PlanRequest, make_plan, plan_options, selection_options
+from orchestrator.app.restore.planning import PlanRequest, make_plan, options_for, selection_options
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session import checking
@@ -38,18 +38,18 @@ async def check(request: CheckRequest, session: Session) -> CheckResult:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding."""
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster, overrides = await session.cluster(), request.overrides
-    facts, metadata, nodes, options = None, b"", None, []
+    facts, metadata, nodes, plan_options = None, b"", None, []
     if source and request.snapshot:
         scan = scan_snapshot(cluster, source.path, overrides)
         facts, metadata, nodes = scan.facts, source.metadata, scan.nodes
-        options = selection_options(cluster.inventory, source.address, overrides, request.take_over)
-        options += request.snapshot.identity_options
+        plan_options = selection_options(cluster.inventory, source.address, overrides, request.take_over)
+        plan_options += request.snapshot.identity_options
     method = checking.restore_method(checking.resolve_strategy(cluster, ""), None, request.take_over)
     preflight = await checking.run_preflight(
         cluster, facts, overrides, method, backup_metadata=metadata, nodes=nodes, all_must_answer=False
     )
     preflight, diagnosis = await checking.examine_and_diagnose(
-        cluster, preflight, options, compare_data=request.compare_data
+        cluster, preflight, plan_options, compare_data=request.compare_data
     )
     hosts = (*preflight.observation.facts_by_host, *preflight.observation.unreachable)
     result = CheckResult(preflight.findings, hosts, diagnosis.sentence, session.shell_line(diagnosis.command))
@@ -88,7 +88,7 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
 
 def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
     """Add the command that runs the plan and, if `--at end` is recommended, the one that loses less."""
-    options = plan_options(preview.plan)
+    options = options_for(preview.plan)
     run, saving = suggest_command("restore", *options), suggest_command("restore", *options, *_AT_END)
     if saved:
         run, saving = (
@@ -100,7 +100,7 @@ def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = 
 
 
 async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
-    saving = suggest_command("plan", *plan_options(plan), *_AT_END) if plan.loses_savable_writes else None
+    saving = suggest_command("plan", *options_for(plan), *_AT_END) if plan.loses_savable_writes else None
     await confirm_plan(session, plan, rows, saving)
     await confirm_destroyed(session, plan.inventory.left_out)
 

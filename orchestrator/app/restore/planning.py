@@ -117,7 +117,7 @@ def strategy_options(strategy: str, tool: ToolFile | None) -> list[str]:
     return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
 
 
-def plan_options(plan: Plan) -> list[str]:
+def options_for(plan: Plan) -> list[str]:
     """Return the command-line options with which `plan` or `restore` makes this plan again."""
     options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
     return [*options, *plan.replay_options, *strategy_options(plan.strategy, plan.tool)]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.restore.planning import plan_options, selection_options, strategy_options
+from orchestrator.app.restore.planning import options_for, selection_options, strategy_options
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -54,7 +54,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
 
 
 def _suggest_new_plan(plan: Plan) -> NextStep:
-    return suggest_command("plan", *plan_options(plan))
+    return suggest_command("plan", *options_for(plan))
 
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
