@@ -6,7 +6,7 @@ for temporary files, until it is stored.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
@@ -22,10 +22,12 @@ from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
+    StoredBackup,
     backup_candidates,
     backups_to_remove,
     describe_backup,
     make_backup_name,
+    replaced_backup,
 )
 from orchestrator.core.backups.consistency import (
     ConsistencyResult,
@@ -118,8 +120,17 @@ async def back_up(
         secrets = await store_secrets_archive(
             cluster, store, spool, observation.facts_by_host, (name, at_utc), packing.recipients
         )
-    removed = () if secrets and secrets.failed else await _delete_old_backups(cluster, store, keep_count, keep_days)
-    return BackupResult(path, metadata, removed, failed, comparison, secrets)
+    deletes = (keep_count, keep_days) != (None, None) and not (secrets and secrets.failed)
+    try:
+        backups = await store.list_backups(cluster.inventory.cluster)
+    except OrchestratorError as error:  # a store may allow writing, but not listing
+        if deletes:
+            raise
+        backups = ()
+        cluster.reporter.note(f"not compared with the earlier backups: {error.message}")
+    removed = await _delete_old_backups(cluster, store, backups, keep_count, keep_days) if deletes else ()
+    replaced = replaced_backup(backups, metadata)
+    return BackupResult(path, metadata, removed, failed, comparison, secrets, replaced.file if replaced else "")
 
 
 async def _store_snapshot(
@@ -199,11 +210,12 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
 
 
 async def _delete_old_backups(
-    cluster: Cluster, store: BackupStore, keep_count: int | None, keep_days: float | None
+    cluster: Cluster,
+    store: BackupStore,
+    backups: Sequence[StoredBackup],
+    keep_count: int | None,
+    keep_days: float | None,
 ) -> tuple[str, ...]:
-    if keep_count is None and keep_days is None:
-        return ()
-    backups = await store.list_backups(cluster.inventory.cluster)
     expired = backups_to_remove(backups, max_count=keep_count, max_age_days=keep_days, now_s=cluster.clock.time())
     for backup in backups:
         if backup.name in expired:

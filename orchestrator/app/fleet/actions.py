@@ -129,7 +129,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     backup = await take_backup(
         BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep), session
     )
-    return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}", time.time())
+    warning = f"; {backup.replacement_warning}" if backup.replaced else ""
+    return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}", time.time())
 
 
 async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:

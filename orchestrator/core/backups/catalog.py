@@ -31,6 +31,7 @@ _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
 _MAX_GAP_S = 100 * 86400  # a longer gap between two backups suggests that the clock has jumped
+_FEWEST_KEYS = 100  # an API server creates more than this when it first starts
 _DAY_S = 24 * 60 * 60
 
 
@@ -282,15 +283,40 @@ def _from_different_clusters(
     The UID of the kube-system namespace decides, because it never changes. If a UID is unknown, the clusters count as
     different if they have no key or certificate in common: these files may be replaced, but not all at once.
     """
-    uids = {
-        metadata.snapshot.kube_system_uid if isinstance(metadata, BackupMetadata) else metadata.kube_system_uid
-        for metadata in (one, other)
-        if metadata
-    }
+    uids = {cluster_uid(metadata) for metadata in (one, other) if metadata}
     if all(uids):
         return len(uids) > 1
     files = [set(metadata.shared_files.values()) for metadata in (one, other) if metadata and metadata.shared_files]
     return len(files) == 2 and not files[0] & files[1]
+
+
+def cluster_uid(metadata: BackupMetadata | ScheduledBackupMetadata | None) -> str:
+    """Return the UID of a backup's kube-system namespace, or an empty string if it is unknown."""
+    if isinstance(metadata, BackupMetadata):
+        return metadata.snapshot.kube_system_uid or ""
+    return metadata.kube_system_uid if metadata else ""
+
+
+def _has_replaced(
+    new: BackupMetadata | ScheduledBackupMetadata | None, old: BackupMetadata | ScheduledBackupMetadata | None
+) -> bool:
+    """Return whether the newer backup is of another cluster, or of an etcd that has lost the older one's data.
+
+    An emptied etcd has no UID to compare until an API server recreates kube-system. But neither has a cluster that
+    encrypts its namespaces, so the number of keys decides.
+    """
+    if isinstance(new, BackupMetadata) and not cluster_uid(new):
+        if isinstance(old, BackupMetadata) and old.snapshot.live_keys > 10 * new.snapshot.live_keys:
+            return True
+        if cluster_uid(old) and new.snapshot.live_keys < _FEWEST_KEYS:
+            return True
+    return _from_different_clusters(new, old)
+
+
+def replaced_backup(backups: Iterable[StoredBackup], new: BackupMetadata) -> StoredBackup | None:
+    """Return the newest good backup of a cluster that the one in ``new`` has replaced, if there is one."""
+    replaced = (backup for backup in backups if backup.good and _has_replaced(new, backup.metadata))
+    return max(replaced, key=lambda backup: backup.taken_at_s, default=None)
 
 
 def backups_to_remove(
@@ -313,7 +339,7 @@ def backups_to_remove(
         key=lambda backup: backup.taken_at_s,
         reverse=True,
     )
-    good = [backup for backup in good if not _from_different_clusters(backup.metadata, good[0].metadata)]
+    good = [backup for backup in good if not _has_replaced(good[0].metadata, backup.metadata)]
     too_many = good[max_count:] if max_count is not None else []
     gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
     since_gap = good[: next((index for index, gap_s in enumerate(gaps_s, 1) if gap_s > _MAX_GAP_S), None)]

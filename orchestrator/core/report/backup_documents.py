@@ -50,12 +50,14 @@ class BackupDocument(_TakenDocument):
         removed: The older backups that the retention policy deleted.
         compared: The comparison of all masters' snapshots, or null without `--all-masters`.
         secrets: The archive of the masters' configuration, certificates and keys, or null without `--with-secrets`.
+        replaced: The newest earlier backup whose cluster this one has replaced; empty if there is none.
     """
 
     kind: Literal["backup"] = "backup"
     removed: tuple[str, ...]
     compared: SnapshotComparison | None
     secrets: StoredArchive | None
+    replaced: str = ""
 
 
 class WalPosition(Frozen):

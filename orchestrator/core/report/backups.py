@@ -40,6 +40,7 @@ class BackupResult(Summary):
         failed: For each master that provided no snapshot, the reason.
         comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
         secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
+        replaced: The file of the newest earlier backup whose cluster this one has replaced; empty if there is none.
     """
 
     path: str
@@ -48,6 +49,11 @@ class BackupResult(Summary):
     failed: Mapping[str, str]
     comparison: ConsistencyResult | None = None
     secrets: StoredArchive | None = None
+    replaced: str = ""
+
+    @property
+    def replacement_warning(self) -> str:
+        return f"this cluster has replaced the one in {self.replaced}: keep that backup, and run `check`"
 
     @property
     def error(self) -> OrchestratorError | None:
@@ -85,7 +91,8 @@ class BackupResult(Summary):
         lines += [("not from", f"{host}: {reason}") for host, reason in self.failed.items()]
         lines += [("compared", self.comparison.description)] if self.comparison else []
         lines += [("removed", name) for name in self.removed]
-        return (*lines, *(archive_lines(self.secrets) if self.secrets else ()))
+        lines += archive_lines(self.secrets) if self.secrets else ()
+        return (*lines, *((("warning", self.replacement_warning),) if self.replaced else ()))
 
     def document(self) -> BackupDocument:
         compared = self.comparison
@@ -96,6 +103,7 @@ class BackupResult(Summary):
             missing=compared.missing,
         )
         return BackupDocument(
+            replaced=self.replaced,
             path=self.path,
             facts=self.metadata,
             removed=tuple(self.removed),
