@@ -12,6 +12,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.replay.snapshot import Confirmation
 from orchestrator.app.restore import commands as use_cases
+from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.restore.planning import PlanRequest
 from orchestrator.app.restore.saved_plan import read_plan
 from orchestrator.app.runs.execute import RunOptions
@@ -48,9 +49,9 @@ def check(
     """
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
-    request = use_cases.CheckRequest(source, frozenset(override or ()), take_over, compare_data)
+    request = CheckRequest(source, frozenset(override or ()), take_over, compare_data)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
-    show(run_command(use_cases.check, request, session), session, as_json, print_check)
+    show(run_command(check_cluster, request, session), session, as_json, print_check)
 
 
 @commands.command()

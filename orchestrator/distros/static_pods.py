@@ -91,6 +91,7 @@ def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
         component=pod.component,
         name=pod.name,
         namespace=pod.namespace,
+        container=main_containers[0].name if main_containers else "",
         images=tuple(container.image for container in pod.containers),
         flags=tuple((name, main_containers[0].to_host_path(value)) for name, value in main_containers[0].flags)
         if main_containers

@@ -117,6 +117,14 @@ def _first(status: Message, repeated: Field, kind: str, value: Field) -> str:
     return next((get_text(item, value) for item in get_messages(status, repeated) if get_text(item, _TYPE) == kind), "")
 
 
+def read_creation_time(value: bytes) -> datetime | None:
+    """Return when an object of any kind was created. Raises ``ObjectError``."""
+    metadata, field = get_message(open_object(value), METADATA), Field(8, "creationTimestamp")
+    if isinstance(metadata, memoryview):
+        return _micro_time(get_message(metadata, field))
+    return _timestamp(get_text(metadata, field))
+
+
 def _micro_time(message: Message) -> datetime | None:
     """Read a MicroTime, whose fields are seconds since 1970 (1) and nanoseconds (2). Raises ``ObjectError``."""
     if not message or not isinstance(message, memoryview):

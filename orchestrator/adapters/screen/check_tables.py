@@ -27,8 +27,9 @@ _SEVERITY_STYLES = {Severity.BLOCK: "bold red", Severity.WARN: "yellow", Severit
 
 def print_check(console: Console, result: CheckResult) -> None:
     print_findings(console, result.findings, result.hosts)
-    print_text(console, result.diagnosis, "diagnosis: ")
-    if not result.error:  # the error suggests the command
+    if not (result.error and result.diagnosis in result.error.message):
+        print_text(console, result.diagnosis, "diagnosis: ")
+    if result.next_command and not result.error:  # the error suggests the command
         print_next_command(console, result.next_command)
 
 

@@ -1,59 +1,20 @@
-"""The commands `check`, `plan`, `restore` and `apply`, each from its request to its result."""
+"""The commands `plan`, `restore` and `apply`, each from its request to its result."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.restore.cost import scan_snapshot
-from orchestrator.app.restore.planning import PlanRequest, make_plan, selection_options
+from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.session import checking
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.app.snapshots import load_snapshot
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.findings import CheckResult
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.errors import OrchestratorError, UsageError, suggest_external
-
-
-@dataclass(frozen=True, slots=True)
-class CheckRequest:
-    """With ``compare_data``, the members' data is compared even if the databases are large."""
-
-    snapshot: SnapshotRequest | None = None
-    overrides: frozenset[str] = frozenset()
-    take_over: str = ""
-    compare_data: bool = False
-
-
-async def check(request: CheckRequest, session: Session) -> CheckResult:
-    """Check the cluster, and the snapshot if there is one. An unreachable master is a finding."""
-    source = await load_snapshot(request.snapshot, session) if request.snapshot else None
-    cluster, overrides = await session.cluster(), request.overrides
-    facts, metadata, nodes, plan_options = None, b"", None, []
-    if source and request.snapshot:
-        scan = scan_snapshot(cluster, source.path, overrides)
-        facts, metadata, nodes = scan.facts, source.metadata, scan.nodes
-        plan_options = selection_options(cluster.inventory, source.address, overrides, request.take_over)
-        plan_options += request.snapshot.identity_options
-    method = checking.restore_method(checking.resolve_strategy(cluster, ""), None, request.take_over)
-    preflight = await checking.run_preflight(
-        cluster, facts, overrides, method, backup_metadata=metadata, nodes=nodes, all_must_answer=False
-    )
-    preflight, diagnosis = await checking.examine_and_diagnose(
-        cluster, preflight, plan_options, compare_data=request.compare_data
-    )
-    hosts = (*preflight.observation.facts_by_host, *preflight.observation.unreachable)
-    result = CheckResult(preflight.findings, hosts, diagnosis.sentence, session.shell_line(diagnosis.command))
-    try:
-        preflight.require_passed(cluster.inventory, request.take_over, diagnosis.command)
-    except OrchestratorError as error:
-        return replace(result, error=error)
-    return result
+from orchestrator.errors import UsageError, suggest_external
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,7 +108,11 @@ def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> 
 def selection_options(inventory: Inventory, snapshot: str, overrides: Iterable[str], take_over: str) -> list[str]:
     """Return the command-line options that select this snapshot and these hosts for `check`, `plan` or `restore`."""
     options = ["--snapshot", snapshot, *(word for name in sorted(overrides) for word in ("--override", name))]
-    options += [word for host in (*inventory.left_out, *inventory.skipped) for word in ("--without", host.name)]
+    return [*options, *host_options(inventory, take_over)]
+
+
+def host_options(inventory: Inventory, take_over: str) -> list[str]:
+    options = [word for host in (*inventory.left_out, *inventory.skipped) for word in ("--without", host.name)]
     options += [word for name in inventory.gone for word in ("--gone", name)]
     return [*options, "--take-over", take_over] if take_over else options
 

@@ -8,16 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.health import examine_health
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
-from orchestrator.core.checks import blockers, check_all
-from orchestrator.core.checks.backup_metadata import check_metadata, check_wal_archives
+from orchestrator.core.checks import check_all
+from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.cluster import missing_hook_finding
-from orchestrator.core.checks.diagnosis import Diagnosis, diagnose
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
@@ -29,7 +26,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides, sort_findi
 from orchestrator.core.model.plan import StrategyName, ToolFile
 from orchestrator.core.text import pluralize
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import NextStep, RefusedError, UsageError, suggest_command
+from orchestrator.errors import NextStep, RefusedError, UsageError
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -89,23 +86,6 @@ async def run_preflight(
     if "volumes-policy" not in overrides:  # commands that restore nothing override this check, and run no hook
         findings += tuple(apply_overrides(finding, overrides) for finding in await _check_hook_executables(cluster))
     return PreflightResult(findings, observation, snapshot)
-
-
-async def examine_and_diagnose(
-    cluster: Cluster, preflight: PreflightResult, options: Sequence[str], *, compare_data: bool
-) -> tuple[PreflightResult, Diagnosis]:
-    """Add the health checks of the serving members, and diagnose the cluster.
-
-    ``options`` are the command-line options for a suggested `plan` command. Without options, `plan` is not suggested.
-    """
-    health_findings = await examine_health(cluster, preflight.observation.facts_by_host, compare_data=compare_data)
-    if any(facts.wal_archivers.strip() for facts in preflight.observation.facts_by_host.values()):
-        health_findings += tuple(check_wal_archives(cluster.inventory, preflight.observation.facts_by_host))
-    preflight = replace(preflight, findings=sort_findings((*preflight.findings, *health_findings)))
-    if options and any(finding.name == "quorum-healthy" for finding in blockers(preflight.findings)):
-        options = (*options, "--override", "quorum-healthy")
-    plan_command = suggest_command("plan", *options) if options else None
-    return preflight, diagnose(cluster.inventory, preflight.observation.facts_by_host, preflight.findings, plan_command)
 
 
 async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:

@@ -194,6 +194,27 @@ async def newest_scheduled_backup(
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup among the scheduled backups on the masters. Raises OrchestratorError."""
     name = cluster.inventory.cluster
+    listings = await list_scheduled_backups(cluster)
+    all_backups = [backup for listing in listings.values() for backup in listing]
+    best = pick(
+        all_backups,
+        name,
+        "the folders of the masters' schedules",
+        suggest_command("backup status"),
+        cluster.clock.time(),
+    )
+    for location, backups in listings.items():
+        _warn_skipped(
+            cluster.reporter,
+            (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, best)),
+        )
+    location = next(location for location, listing in listings.items() if best in listing)
+    return location.child(best.file), best
+
+
+async def list_scheduled_backups(cluster: Cluster) -> dict[HostLocation, tuple[StoredBackup, ...]]:
+    """Return the cluster's backups in the directory of each master's schedule."""
+    name = cluster.inventory.cluster
     schedules, unreachable = await query_schedules(cluster)
     _warn_skipped(cluster.reporter, (f"the backups on {host}: {reason}" for host, reason in unreachable.items()))
     locations = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
@@ -203,21 +224,7 @@ async def newest_scheduled_backup(
             for location in locations
         )
     )
-    all_backups = [backup for listing in listings for backup in listing]
-    best = pick(
-        all_backups,
-        name,
-        "the folders of the masters' schedules",
-        suggest_command("backup status"),
-        cluster.clock.time(),
-    )
-    for location, backups in zip(locations, listings, strict=True):
-        _warn_skipped(
-            cluster.reporter,
-            (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, best)),
-        )
-    location = next(location for location, listing in zip(locations, listings, strict=True) if best in listing)
-    return location.child(best.file), best
+    return dict(zip(locations, listings, strict=True))
 
 
 async def _list_scheduled_backups(

@@ -6,7 +6,14 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import is_loopback, needs_resolving, peer_address, peer_addresses, url_host
+from orchestrator.core.hosts.network import (
+    is_address,
+    is_loopback,
+    needs_resolving,
+    peer_address,
+    peer_addresses,
+    url_host,
+)
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 
@@ -84,10 +91,15 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
         for name, facts in facts_by_host.items()
         if name in masters and facts.member.config
     }
+    for peer, name in master_by_peer_name.items():
+        present = facts_by_host[name].machine.own_addresses
+        if is_address(peer) and not is_loopback(peer) and present and peer not in {masters[name].address, *present}:
+            remedy = "give it that address again, or change etcd's URLs and certificates to its new one"
+            yield block("peers", name, f"the host no longer has {peer}, which is its member's peer address", remedy)
     for resolver, facts in facts_by_host.items():
         for peer, addresses in facts.machine.resolves.items():
             owner = master_by_peer_name.get(peer)
-            if owner is None or not addresses:
+            if owner is None or not addresses or is_address(peer):
                 continue
             # The inventory's address may be that of a NAT gateway.
             own = {masters[owner].address, *facts_by_host[owner].machine.own_addresses}

@@ -101,6 +101,7 @@ class StaticPod:
         files: The files and directories on the host without which the pod cannot start.
         client_ports: For etcd, its client ports, if they can be read.
         data: For etcd, its data directory, if it can be read.
+        container: The name of the container that ``flags`` belong to.
     """
 
     path: str
@@ -113,6 +114,7 @@ class StaticPod:
     files: tuple[str, ...] = ()
     client_ports: frozenset[int] = frozenset()
     data: str = ""
+    container: str = ""
 
     @property
     def file(self) -> str:

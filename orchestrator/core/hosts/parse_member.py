@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
 from orchestrator.core.hosts.encryption import parse_rules
 from orchestrator.core.hosts.host_facts import LiveMember, member_key
@@ -21,6 +22,7 @@ from orchestrator.etcd.members import (
 )
 from orchestrator.kubernetes.contents import read_uid
 from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.nodes import read_creation_time
 
 _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
@@ -33,7 +35,7 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
     )
     try:
         members = {member_key(member.name, member.peer_urls): member for member in parse_members(peer.body)}
-        return LiveMember(
+        live = LiveMember(
             version=parse_versions(version.body).server,
             cluster_id=peer.headers.get("x-etcd-cluster-id", ""),
             members={key: member.peer_urls for key, member in members.items()},
@@ -42,7 +44,6 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
             revision=_revision(facts),
             answers_clients=bool(health.body),
             has_quorum=bool(health.body) and parse_health(health.body).healthy,
-            kube_system_uid=_uid(parse_http(facts.get("kube_system", "")).body),
             api_servers=_key_basenames(parse_http(facts.get("api_leases", "")).body),
             requires_user=any(message in facts.get("kube_system", "") for message in _AUTH_ERRORS),
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
@@ -51,6 +52,7 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
         )
     except ResponseError:
         return None
+    return _with_kube_system(live, parse_http(facts.get("kube_system", "")).body)
 
 
 def _status(facts: dict[str, str]) -> Status | None:
@@ -92,13 +94,17 @@ def _revision(facts: dict[str, str]) -> int:
     return 0
 
 
-def _uid(body: str) -> str | None:
-    """Read the UID of the single object in a range response. Return None if it is missing or unreadable."""
-    try:
-        response = parse_range(body)
-        return read_uid(response.kvs[0].value) if response.kvs else None
-    except (ResponseError, ObjectError):
-        return None
+def _with_kube_system(live: LiveMember, body: str) -> LiveMember:
+    """Add as much about the namespace as can be read from a range response. Its value may be encrypted."""
+    with suppress(ResponseError, ObjectError):
+        pairs = parse_range(body).kvs
+        if not pairs:
+            return replace(live, lacks_kube_system=True)
+        live = replace(live, kube_system_revision=pairs[0].create_revision)
+        live = replace(live, kube_system_uid=read_uid(pairs[0].value))
+        created = read_creation_time(pairs[0].value)
+        live = replace(live, kube_system_created_s=created.timestamp() if created else 0)
+    return live
 
 
 def _key_basenames(body: str) -> tuple[str, ...]:

@@ -17,18 +17,16 @@ raft has added since the restore.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
+from orchestrator.core.hosts.logs import log_message
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
 
 MAX_REASON_CHARS = 200
-_MAX_LINE_CHARS = 20_000  # matching _JSON_STRING_FIELD takes 250 bytes of memory per character
-_JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,15 +258,5 @@ def explain_no_response(fatal_log_line: str) -> str:
 
     ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
     """
-    message = " ".join(_extract_message(fatal_log_line[:_MAX_LINE_CHARS]).split())
+    message = " ".join(log_message(fatal_log_line).split())
     return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no response on the peer port yet"
-
-
-def _extract_message(line: str) -> str:
-    """Extract the message and the error from a log line.
-
-    The line may be JSON, JSON inside Docker's JSON log format, or plain text.
-    """
-    text = re.sub(r"\\(.)", r"\1", line) if '"log":"' in line else line
-    parts = [match[1] for name in ("msg", "error") if (match := re.search(_JSON_STRING_FIELD.format(name), text))]
-    return ": ".join(parts).replace('\\"', '"') or line

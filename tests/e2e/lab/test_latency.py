@@ -27,7 +27,8 @@ def test_plan_and_apply_gather_facts_once(fresh: Lab, laptop: Laptop, backup: Ba
         assert ended.code == code, ended
         return len(log.read_text().splitlines())
 
-    fact_calls = calls("check") - MASTERS  # `check` also hashes each member
     planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
+    fact_calls = calls("apply", saved, code=NotConfirmedError.exit_code)
     assert planning == fact_calls + MASTERS + 1  # each master's links and WALs, and one page of live keys
-    assert calls("apply", saved, code=NotConfirmedError.exit_code) == fact_calls
+    # Each member's hash and API server. In a new cluster, also its earlier data, schedule and backups.
+    assert calls("check") <= fact_calls + 5 * MASTERS

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.diagnosis import diagnose
+from orchestrator.core.checks.clues import Clues
+from orchestrator.core.checks.diagnosis import Selection, diagnose
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.hosts.queries import parse_http
 from orchestrator.etcd.members import parse_hash_kv
@@ -47,7 +48,9 @@ def test_printed_commands_clear_alarm(host, gateway):
         inventory = inventory.model_copy(
             update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
-        subprocess.run(["sh", "-c", diagnose(inventory, all_facts, (), None).command.words[-1]], check=True)
+        subprocess.run(
+            ["sh", "-c", diagnose(inventory, all_facts, (), Selection(), Clues()).command.words[-1]], check=True
+        )
 
         assert probe(host, member).alarms == ()
         subprocess.run([*etcdctl, "put", "key", "again"], check=True)

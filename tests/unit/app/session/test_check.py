@@ -8,8 +8,10 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.session.checking import PreflightResult, run_preflight
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import KUBLR
@@ -18,6 +20,7 @@ from orchestrator.ports import Remote, Reporter
 from tests.support.builders import inventory, scripts
 from tests.support.facts_text import facts_text
 from tests.support.logins import connections
+from tests.unit.core.checks.recorded_logs import ETCD, LOGS
 from tests.unit.distros.recordings import recorded
 
 
@@ -70,3 +73,20 @@ def test_a_slow_master_has_its_own_finding() -> None:
 def test_a_plan_needs_every_master() -> None:
     with pytest.raises(UnreachableError):
         preflight(Failure.UNREACHABLE, all_must_answer=True)
+
+
+class Crashing:
+    """A recorded master whose etcd does not respond, and has logged why."""
+
+    async def query(self, command: Command) -> Output:
+        facts = recorded("master") | {"peer_members": "", "etcd_log": LOGS[ETCD, "port-in-use"]}
+        return Output(0, b"" if "backups" in command.argv[0] else facts_text(facts).encode())
+
+
+def test_cause_is_first_among_findings_and_last_on_the_screen() -> None:
+    opened: dict[str, Remote | Output] = {"master-1": cast(Remote, Crashing())}
+    cluster = Cluster(inventory(1, 0), KUBLR, scripts(), connections(opened), SystemClock(), cast(Reporter, Quiet()))
+    result = asyncio.run(check_cluster(CheckRequest(), Session.on(cluster)))
+    assert result.error is not None  # its clock was recorded long ago
+    assert "address already in use" in result.findings[0].what
+    assert "address already in use" in result.error.message.splitlines()[-1]

@@ -1,0 +1,126 @@
+"""Find the line that says why a program has exited, in the logs of etcd, Kubernetes, the runtimes and systemd."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from orchestrator.core.text import printable
+
+MAX_QUOTE_CHARS = 400
+_MAX_LOG_CHARS, _MAX_LINE_CHARS = 300_000, 4000
+_RECENT_LINES = 200
+"""How many lines count as the end of a log. A program that has written more after a fatal line has started again."""
+
+_CRI_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ?")
+_DOCKER_RECORD = re.compile(r'\{"log":"((?:\\.|[^"\\])*)')
+_JSON_FIELDS = tuple(re.compile(rf'"{name}":"((?:\\.|[^"\\])*)"') for name in ("msg", "error", "err"))
+_ESCAPE = re.compile(r"\\(u00[0-7][0-9a-f]|.)")
+_HEADER = re.compile(r"^(?:[IWEF]\d{4} [\d:.]+ +\d+ \S+\] |[\d/-]{10} [\d:.]+ (?:[A-Z] \| )?)")  # klog's, etcd 3.4's
+_NOISE = re.compile(
+    r"\s|$|goroutine \d|created by |\S+\(.*\)$|\[signal |[a-z0-9]{2,6} +0x|.*\] FLAG: "  # stack traces; flags' values
+)
+_FATAL = re.compile(
+    r'"level":"(?:fatal|panic)"|level=fatal|^panic: |^fatal error: |^F\d{4} | C \| |"command failed"|^[Ee]rror: '
+    r"|^flag provided but not defined|^invalid (?:boolean )?value |^flag needs an argument|^exec \S+: "
+    r"|failed to verify flags|error verifying flags|permanently removed from the cluster|^containerd: |^failed to start"
+    r"|Failed (?:at step|to locate executable|to execute|to load environment)|killed by the OOM killer|'oom-kill'"
+)
+_VAGUE = re.compile(r"invalid memory address|^fatal error: fault")
+_STOPPED = re.compile(r"received signal; shutting down|received \w+ signal, shutting down|^Stopping \S")
+_RUNNING = re.compile(r"ready to serve client requests")
+_COMPLAINT = re.compile(r'"level":"(?:warn|error)"|level=error|^E\d{4} |^W\d{4} | [EW] \| |Main process exited')
+_SECRETS = (
+    (re.compile(r"&Container\{.*|-----BEGIN .*"), "…"),  # kubelet prints a container with its environment
+    (re.compile(r"(?<=://)[^/@\s]+(?=@)"), "…"),
+    (
+        re.compile(r"""(?i)((?:password|passwd|secret|token|credential)s?\\?["']?(?:=|: ?(?=\\?["'])|:(?! )))\S+"""),
+        r"\1…",
+    ),
+    (re.compile(r"(?i)\b(bearer) \S+"), r"\1 …"),
+    (re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b|\beyJ[\w.-]+"), "…"),  # a bootstrap token; a JWT
+    (re.compile(r"[A-Za-z0-9+/]{22,}={1,2}(?![\w\"/])|[A-Za-z0-9+/]{22,}={1,2}(?=\"(?!\w))|[A-Za-z0-9+]{32,}"), "…"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class LogEnd:
+    """How a log ends. Each message is one line of text without secrets.
+
+    Attributes:
+        fatal: The last fatal message, unless the program has served or was stopped since.
+        was_stopped: Whether the program was told to stop, and has neither served nor failed since.
+        complaints: The warnings and errors since it last began to serve, newest first.
+        last: The last message of any kind; empty if there is no log.
+    """
+
+    fatal: str = ""
+    was_stopped: bool = False
+    complaints: tuple[str, ...] = ()
+    last: str = ""
+
+
+def parse_log(text: str) -> LogEnd:
+    """Parse the end of a container's log file, or the output of `docker logs` or `journalctl -o cat`."""
+    lines = [_unwrap(line[:_MAX_LINE_CHARS]) for line in text[-_MAX_LOG_CHARS:].split("\n")]
+    recent = [line for line in lines if not _NOISE.match(line)][-_RECENT_LINES:][::-1]
+    fatal: list[str] = []
+    complaints: list[str] = []
+    was_stopped = False
+    for line in recent:
+        if _STOPPED.search(line) or _RUNNING.search(line):
+            was_stopped = not fatal and not _RUNNING.search(line)
+            break
+        if _FATAL.search(line):
+            fatal.append(line)
+        elif _COMPLAINT.search(line):
+            complaints.append(line)
+    return LogEnd(
+        fatal=_quote(_most_telling(fatal)) if fatal else "",
+        was_stopped=was_stopped,
+        complaints=tuple(map(_quote, complaints)),
+        last=_quote(recent[0]) if recent else "",
+    )
+
+
+def _most_telling(newest_first: list[str]) -> str:
+    """Return the newest fatal line, or the one before it if that has the details.
+
+    etcd logs a panic with its error. Go then repeats the message alone, or a deferred call panics over a nil pointer.
+    """
+    newest, *earlier = newest_first
+    repeats = earlier and log_message(earlier[0]).startswith(newest.removeprefix("panic: "))
+    return earlier[0] if earlier and (repeats or _VAGUE.search(newest)) else newest
+
+
+def log_message(line: str) -> str:
+    """Return the message and the error of a line in JSON, or else the line itself."""
+    text = _unwrap(line[:_MAX_LINE_CHARS])
+    parts = [_unescape(match[1]) for field in _JSON_FIELDS if (match := field.search(text))]
+    return ": ".join(parts) if parts and '{"' in text[:100] else text
+
+
+def _unwrap(line: str) -> str:
+    """Remove what the container runtime has put around a line."""
+    if record := _DOCKER_RECORD.match(line):
+        return _unescape(record[1]).rstrip("\n")
+    return _CRI_PREFIX.sub("", line)
+
+
+def _unescape(text: str) -> str:
+    def character(match: re.Match[str]) -> str:
+        return chr(int(match[1][1:], 16)) if len(match[1]) > 1 else {"n": "\n", "t": "\t"}.get(match[1], match[1])
+
+    return _ESCAPE.sub(character, text)
+
+
+def _quote(line: str) -> str:
+    """Return a line's message for the screen. A long one loses its middle, because Go puts the root cause last."""
+    message = _HEADER.sub("", log_message(line))
+    if failure := re.fullmatch(r'"command failed" err="(.*)"', message):
+        message = _unescape(failure[1])
+    message = printable(message)
+    for pattern, replacement in _SECRETS:
+        message = pattern.sub(replacement, message)
+    half = MAX_QUOTE_CHARS // 2
+    return message if len(message) <= MAX_QUOTE_CHARS else f"{message[:half]} … {message[-half:]}"

@@ -1,0 +1,49 @@
+# Gathers what a host knows about why its etcd or its API server is down. Reads a log only then. Changes nothing.
+# values: node kubelet [docker] [runtime] [data] [member] [wal] [port] addresses...
+# values: [etcd_unit] [etcd_namespace] [etcd_pod] [etcd_container] [api_unit] [api_namespace] [api_pod] [api_container]
+#   docker              not empty if Docker runs and responds; a query would start it otherwise
+#   runtime             the container runtime's unit, if it is down
+#   data, member, wal   etcd's directories, if its member is down
+#   port, addresses     where the API server should respond, if it is to be examined
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/data/has_database_header.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/kubernetes/recent_log.sh" %}
+storage_facts() {
+    for directory in "$data" "$wal"; do
+        disk=$(df -P "$directory" 2>/dev/null) || continue
+        # The last word of df's output is the mount point. Of several mounts there, the last one counts.
+        awk -v point="${disk##* }" '$2 == point { options = $4 } END { if (options ~ /^ro(,|$)/) print point }' /proc/self/mounts
+    done | fact read_only
+    if [ -s "$member/snap/db" ] && command -v od >/dev/null && ! has_database_header "$member/snap/db"; then
+        echo yes | fact database_headless
+    fi
+    for file in "$wal"/*.wal; do
+        if [ -f "$file" ]; then echo "${file##*/}" | fact first_wal_file; fi
+        break
+    done
+    for kept in "$data".kr-* "$data"/.kr-*; do
+        if [ -d "$kept" ]; then echo "$kept"; fi
+    done | fact kept_data
+}
+
+down=
+if [ -n "$member" ]; then
+    down=yes
+    storage_facts
+    component_log "$etcd_unit" "$etcd_namespace" "$etcd_pod" "$etcd_container" | fact etcd_log
+elif [ -n "$port" ] && { command -v curl || command -v openssl; } >/dev/null; then
+    find_api "$port" "$@"
+    if [ "$ready" != ok ] && ! needs_login; then
+        down=yes
+        printf %s "$ready" | head -c 2000 | fact api_unready
+        component_log "$api_unit" "$api_namespace" "$api_pod" "$api_container" | fact api_log
+    fi
+fi
+if [ -n "$down" ]; then
+    unit_log "$kubelet" | fact kubelet_log
+    if [ -n "$runtime" ]; then unit_log "$runtime" | fact runtime_log; fi
+    # A crash loop repeats within minutes, so an older kill explains nothing.
+    timeout 5 journalctl -q -k -o cat --since=-15min 2>/dev/null | grep -aE 'Killed process [0-9]+ \((etcd|kube-apiserver)\)' |
+        tail -n 10 | fact oom_kills
+fi

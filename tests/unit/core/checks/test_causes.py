@@ -1,0 +1,132 @@
+"""The cause of a component's failure, from its real log and from its host."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks.causes import Outlook, find_api_cause, find_etcd_cause
+from orchestrator.core.hosts.host_facts import Disk
+from orchestrator.core.hosts.logs import MAX_QUOTE_CHARS, parse_log
+from orchestrator.core.hosts.symptoms import EarlierData, read_symptoms
+from tests.support.builders import PODS, UNITS, altered, inventory, masters
+from tests.unit.core.checks.recorded_logs import API_SERVER, ETCD, LOGS
+
+HOST, FACTS = inventory().host("master-1"), masters()["master-1"]
+EXPECTED = {
+    "admission": ("rejects its settings", "PodSecurityPolicy"),
+    "audit-policy": ("rejects its settings", "Everything"),
+    "authorization": ("rejects its settings", "RBCA"),
+    "bad-value": ("rejects its flags", "8Gi"),
+    "bootstrapped": ("has lost data", "already been bootstrapped"),
+    "cluster-id": ("different clusters", "cluster ID mismatch"),
+    "damaged-pages": ("member/snap/db is damaged", "panic: "),
+    "damaged-wal": ("WAL is damaged", "crc mismatch"),
+    "downgrade": ("this version", "cannot be downgraded"),
+    "empty-certificate": ("certificate or key is unusable", "PEM"),
+    "empty-database": ("does not match its WAL", "snapshot file doesn't exist"),
+    "encryption": ("encryption keys", "expected length"),
+    "feature-gate": ("rejects its flags", "Nope"),
+    "full-disk": ("disk was full", "no space left on device"),
+    "lost-address": ("no longer has 192.0.2.11", "cannot assign"),
+    "missing-certificate": ("is missing", "peer.crt"),
+    "missing-file": ("is missing", "ca.crt"),
+    "no-etcd": ("cannot reach etcd", "deadline exceeded"),
+    "permission": ("lacks a permission", "/var/lib/etcd"),
+    "port-in-use": ("another process", "already in use"),
+    "read-only": ("is read-only", "read-only file system"),
+    "removed": ("was removed", "permanently removed"),
+    "stopped": ("told to stop", ""),
+    "truncated-database": ("member/snap/db is damaged", "fault"),
+    "unknown-flag": ("rejects its flags", "flag"),
+    "zeroed-database": ("member/snap/db is damaged", "invalid database"),
+}
+
+
+def etcd_cause(facts=FACTS, earlier=None, **printed):
+    return find_etcd_cause(HOST, facts, read_symptoms(printed), earlier or EarlierData())
+
+
+@pytest.mark.parametrize(("program", "situation"), LOGS)
+def test_real_log_names_the_cause(program, situation):
+    log = LOGS[program, situation]
+    is_api = program == API_SERVER
+    cause = find_api_cause(HOST, FACTS, read_symptoms({"api_log": log})) if is_api else etcd_cause(etcd_log=log)
+    summary, quote = EXPECTED[situation]
+    assert (summary in cause.summary, quote in cause.quote) == (True, True), cause
+    assert bool(cause.remedy) == (cause.outlook in (Outlook.REPAIRABLE, Outlook.UNKNOWN))
+
+
+@pytest.mark.parametrize("situation", ["zeroed-database", "damaged-pages", "unknown-flag"])
+def test_runtimes_formats_give_the_same_line(situation):
+    lines = LOGS[ETCD, situation].splitlines()
+    cri = "".join(f"2026-12-27T13:08:01.123456789Z stderr F {line}\n" for line in lines)
+    docker = "".join(json.dumps({"log": f"{line}\n"}, separators=",:") + "\n" for line in lines)
+    assert parse_log(cri).fatal == parse_log(docker).fatal == parse_log("\n".join(lines)).fatal != ""
+
+
+@pytest.mark.parametrize(
+    "later", ['{"level":"info","msg":"ready to serve client requests"}', "Stopping etcd...", "a\n" * 200]
+)
+def test_fatal_line_of_an_earlier_run_is_not_blamed(later):
+    assert parse_log(f"{LOGS[ETCD, 'zeroed-database']}\n{later}").fatal == ""
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "https://root:hunter2@10.0.0.1:2379",
+        "--password=hunter2",
+        '{"secret":"hunter2"}',
+        'token: "hunter2"',
+        "Bearer hunter2",
+        "abcdef.hunter2000000000",
+        "key hunter2AAAAAAAAAAAAAAA/AAAAAAAAAAAAAAAAAAAA= is bad",
+        "&Container{Env:[{Name:A,Value:hunter2}]}",
+    ],
+)
+def test_secrets_are_not_quoted(text):
+    assert "hunter2" not in parse_log(f"Error: cannot use {text}").fatal != ""
+
+
+def test_unknown_cause_is_quoted_as_bounded_text():
+    cause = etcd_cause(etcd_log="panic: new \x1b[2J" + " kind" * 5000)
+    assert (cause.outlook, cause.quote[:16]) == (Outlook.UNKNOWN, "panic: new ?[2J ")
+    assert len(cause.quote) < MAX_QUOTE_CHARS + 10
+
+
+def with_kubelet(state):
+    return {"units": dict.fromkeys(UNITS, "active") | {"kublr-kubelet.service": state}}
+
+
+NAMED_PODS = tuple(replace(pod, name=pod.component, images=("etcd:9",)) for pod in PODS)
+KUBELET_FATAL = 'E1227 13:08:01.1 7 run.go:72] "command failed" err="running with swap on is not supported"'
+POD_REFUSED = 'E1227 13:08:01.1 7 pod_workers.go:1324] "Error syncing pod" err="no runtime" pod="kube-system/etcd-m1"'
+
+
+@pytest.mark.parametrize(
+    ("changes", "printed", "expected"),
+    [
+        ({"data_disk": Disk("/dev/sdb1 /mnt", 0)}, {}, "the disk is full: /mnt/master-pd/etcd has 0 B free"),
+        ({"free_inodes": 0}, {"etcd_log": LOGS[ETCD, "full-disk"]}, "out of inodes"),
+        ({}, {"read_only": "/mnt\n"}, "/mnt is read-only"),
+        ({}, {"database_headless": "yes"}, "snap/db is damaged"),
+        ({"members_on_disk": ()}, {"first_wal_file": "1-2.wal"}, "snap/db is missing"),
+        ({"missing_certificates": ("/peer.crt",)}, {}, "/peer.crt is missing"),
+        ({}, {"oom_kills": "Memory cgroup out of memory: Killed process 7 (etcd)"}, "runs out of memory"),
+        (with_kubelet("inactive"), {}, "kublr-kubelet.service is inactive"),
+        (with_kubelet("activating"), {"kubelet_log": KUBELET_FATAL}, 'not stay up; the log says "running with swap'),
+        ({"runtimes": {"docker.service": "failed"}}, {}, "docker.service is failed"),
+        ({"hung_runtimes": ("docker",)}, {}, "docker.service is hung"),
+        ({"pods": NAMED_PODS}, {"kubelet_log": POD_REFUSED}, "kubelet cannot start etcd"),
+        ({"pods": (), "units": {"etcd.service": "inactive"}}, {}, "etcd.service is inactive"),
+        ({}, {}, "no log was found"),
+    ],
+)
+def test_host_names_the_cause(changes, printed, expected):
+    assert expected in etcd_cause(altered(FACTS, **changes), **printed).what
+
+
+def test_unmounted_disk_is_mounted():
+    cause = etcd_cause(altered(FACTS, members_on_disk=()), EarlierData(unmounted="/mnt/master-pd"))
+    assert (cause.outlook, cause.command) == (Outlook.REPAIRABLE, "mount /mnt/master-pd")
