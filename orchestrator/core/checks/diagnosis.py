@@ -11,6 +11,8 @@ from orchestrator.core.checks.clues import Clues, api_causes, cause_findings, et
 from orchestrator.core.checks.health import etcdctl_command, find_master_with_alarm, serving_masters
 from orchestrator.core.checks.lost_data import NEW_CLUSTER_S, DataLoss, find_data_loss
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import pod_of
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity, warn
 from orchestrator.core.text import format_duration, format_utc, join_names, pluralize, shell_line
@@ -44,6 +46,7 @@ class Selection:
 @dataclass(frozen=True, slots=True)
 class _Case:
     inventory: Inventory
+    facts_by_host: Mapping[str, HostFacts]
     masters: Mapping[str, HostFacts]
     findings: Sequence[Finding]
     selection: Selection
@@ -71,7 +74,7 @@ def diagnose(
         return Diagnosis(f"Run {claim.run} is open: continue or undo it first.", suggest_command("status", claim.run))
     etcd = etcd_causes(inventory, masters, clues)
     api = api_causes(inventory, facts_by_host, clues) if serving_masters(masters) else {}
-    diagnosis = _diagnose(_Case(inventory, masters, findings, selection, clues, etcd, api))
+    diagnosis = _diagnose(_Case(inventory, facts_by_host, masters, findings, selection, clues, etcd, api))
     return replace(diagnosis, causes=(*diagnosis.causes, *cause_findings(etcd, api)))
 
 
@@ -100,7 +103,7 @@ def _diagnose(case: _Case) -> Diagnosis:
         return Diagnosis(f"The settings of etcd on {join_names(unread)} cannot be read.{reason}", None, faults)
     if expired := [finding for finding in case.named("certificate-expiry") if finding.severity is Severity.BLOCK]:
         host = expired[0].host or expired[0].hosts[0]
-        command = case.run_on(host, shell_line(masters[host].renewal)) if host in masters else None
+        command = case.run_on(host, shell_line(case.facts_by_host[host].renewal))
         sentence = "Certificates have expired. A restore does not renew them: do that first."
         return Diagnosis(sentence, command, tuple(expired))
     if split := case.named("split-cluster"):
@@ -202,6 +205,9 @@ def _diagnose_loss(case: _Case, loss: DataLoss) -> Diagnosis:
     elif snapshot := case.selection.snapshot or loss.snapshot:
         is_database = loss.is_database and snapshot == loss.snapshot
         overrides = ("quorum-healthy", "other-cluster", *(("unhashed",) if is_database else ()))
+        if is_database and case.masters[finding.host].member.other_source:  # an agent needs a snapshot's sha256
+            options = (*case.selection.options, "--strategy", "manual")
+            case = replace(case, selection=replace(case.selection, options=options))
         advice = "Restore that data." if is_database else "Restore a backup."
         advice = "Restore a backup up to the moment before." if loss.at else advice
         diagnosis = _restore(case, f"{state} {advice}", "restore", snapshot, loss.at, *overrides)
@@ -260,14 +266,21 @@ def _diagnose_services(case: _Case) -> Diagnosis:
     if case.api:
         return _repair(case, case.api, next(iter(case.api)), "No restore is needed: etcd is fine.")
     for name, facts in case.masters.items():
-        faults = tuple(fault for fault in facts.faults if fault.name in ("static-pod-ignored", "static-pod-missing"))
-        if not facts.api.is_installed and any(fault.name == "static-pod-missing" for fault in faults):
+        if faults := _api_manifest_faults(facts):
             sentence = f"On {name}, no API server runs: {faults[0].what}. No restore is needed: etcd is fine."
             return Diagnosis(f"{sentence} Correct the manifest, or put it back.", None, faults)
     data = "their data was not compared" if case.named("data-differs") else "there is no alarm"
     sentence = f"No restore is needed: {pluralize(len(case.masters), 'member')} serve, and {data}."
     sentence += f" `recover` brings back objects.{_age_remark(case)}"
     return _plan_named(case, sentence) or Diagnosis(sentence, suggest_command("backup", "--to", "."))
+
+
+def _api_manifest_faults(facts: HostFacts) -> tuple[Finding, ...]:
+    """Return the findings that explain why a host that should have an API server has no pod of one."""
+    faults = tuple(fault for fault in facts.faults if fault.name in ("static-pod-ignored", "static-pod-missing"))
+    is_expected = facts.api.is_installed or any(fault.name == "static-pod-missing" for fault in faults)
+    is_absent = not pod_of(facts, ControlPlaneComponent.API_SERVER) and facts.api.port not in facts.machine.listens
+    return faults if is_expected and is_absent else ()
 
 
 def _detached_finding(case: _Case, facts: HostFacts) -> Finding | None:

@@ -68,7 +68,7 @@ def test_deletion_of_all_keys_is_found_in_the_history(host):
     (member,) = snapshots.members("a")
     with snapshots.running(member, host.member.parent):
         fill(member, "old-uid")
-        assert diagnosis(host, member).sentence.startswith("No restore is needed")
+        assert not read_earlier_data(ask(host, earlier_data_query(master(host, member)))).deleted_at
         snapshots.call(member, "kv/deleterange", {"key": "AA==", "range_end": "AA=="})
         for _ in range(5):
             snapshots.put(member, "/registry/masterleases/a", b"x")

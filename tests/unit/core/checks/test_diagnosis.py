@@ -102,6 +102,12 @@ def test_invalid_manifest_is_the_cause():
     assert ("etcd.yaml is not YAML" in sentence, command, findings[0]) == (True, "", ignored)
 
 
+def test_invalid_manifest_of_the_api_server_is_no_fault_of_etcd():
+    ignored = warn("static-pod-ignored", "master-1", "kube-apiserver.yaml is not YAML", "correct it")
+    facts = {name: altered(found, pods=(), faults=(ignored,)) for name, found in masters(1, quorum=True).items()}
+    assert "kube-apiserver.yaml is not YAML. No restore is needed: etcd is fine" in diagnosis(facts)[0]
+
+
 def test_new_address_is_not_blamed_on_dns():
     (facts,) = masters(1).values()
     url = "https://10.20.0.99:2380"
