@@ -26,6 +26,7 @@ other_databases() {
         \( -name '*.kr-*' -o -name containerd -o -name docker -o -name kubelet \) -prune -o \
         -type f -path '*/snap/db' \( -user 0 -o -user "${owner:-0}" \) -print 2>/dev/null | sort -u | head -n 10 |
         while IFS= read -r database; do
+            # shellcheck disable=SC3013 # every shell has -ef
             if [ "$database" -ef "$member/snap/db" ] || ! has_database_header "$database"; then continue; fi
             flock -n "$database" true || continue # A second etcd uses it.
             # -z keeps grep from holding a long run of empty pages in memory as one line.

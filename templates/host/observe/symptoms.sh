@@ -36,7 +36,7 @@ elif [ -n "$port" ] && { command -v curl || command -v openssl; } >/dev/null; th
     find_api "$port" "$@"
     if [ "$ready" != ok ] && ! needs_login; then
         down=yes
-        printf %s "$ready" | head -c 2000 | fact api_unready
+        if [ -n "$ready" ]; then echo "$address: $ready" | head -c 2000; fi | fact api_unready
         component_log "$api_unit" "$api_namespace" "$api_pod" "$api_container" | fact api_log
     fi
 fi

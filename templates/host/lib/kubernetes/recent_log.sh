@@ -21,6 +21,7 @@ component_log() (
     done
     [ -n "$docker" ] || exit 0
     # Docker lists the newest container first; sed reverses the first two.
+    # shellcheck disable=SC2016 # `$` is sed's last line
     timeout 5 docker ps -a --format '{{.Names}}' 2>/dev/null | grep -F "k8s_$4_$3-" | sed -n '1h; 2p; ${x;p;}' |
         while read -r name; do timeout 5 docker logs --tail 2000 "$name" 2>&1; done | last_bytes
 )
