@@ -48,7 +48,7 @@ def test_missing_include_raises() -> None:
 
 
 def test_shipped_scripts_are_fully_rendered() -> None:
-    assert all("{%" not in text and "{{" not in text for text in scripts().values())
+    assert all("{%" not in text and "{{" not in text.replace("{{.Names}}", "") for text in scripts().values())
     assert set(plan().files) < set(scripts())
     for name, text in plan().files.items():
         assert text == scripts()[name]

@@ -74,6 +74,7 @@ def test_pod_flags_and_ports_are_parsed() -> None:
         flags,
         frozenset((6443,)),
         ("/etc/pki/ca.crt",),
+        container="main",
     )
 
 
