@@ -15,7 +15,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import pod_of
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity, warn
-from orchestrator.core.text import format_duration, format_utc, join_names, pluralize, shell_line
+from orchestrator.core.text import format_duration, format_utc, join_names, shell_line
 from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 
 _MAX_CAUSES = 3
@@ -270,7 +270,8 @@ def _diagnose_services(case: _Case) -> Diagnosis:
             sentence = f"On {name}, no API server runs: {faults[0].what}. No restore is needed: etcd is fine."
             return Diagnosis(f"{sentence} Correct the manifest, or put it back.", None, faults)
     data = "their data was not compared" if case.named("data-differs") else "there is no alarm"
-    sentence = f"No restore is needed: {pluralize(len(case.masters), 'member')} serve, and {data}."
+    members = "the member serves" if len(case.masters) == 1 else f"{len(case.masters)} members serve"
+    sentence = f"No restore is needed: {members}, and {data}."
     sentence += f" `recover` brings back objects.{_age_remark(case)}"
     return _plan_named(case, sentence) or Diagnosis(sentence, suggest_command("backup", "--to", "."))
 
