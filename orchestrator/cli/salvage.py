@@ -9,13 +9,11 @@ import typer
 
 from orchestrator.adapters.screen.backup_tables import print_put_back
 from orchestrator.app.backups import salvage as salvaging
-from orchestrator.app.replay.snapshot import Confirmation
 from orchestrator.app.restore import put_back as putting_back
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
 from orchestrator.cli.exit import run_command, show
-from orchestrator.core.backups.locations import LATEST
 from orchestrator.core.report.backups import PutBackPlan
 
 commands = typer.Typer()
@@ -26,11 +24,12 @@ def salvage(
     inventory: options.Inventory,
     to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create; must end in .db.")],
     only: Annotated[
-        str | None, typer.Option("--from", metavar="HOST", help="Use this master's data instead of the most advanced.")
+        str | None,
+        typer.Option("--from", metavar="HOST[:DIR]", help="Use only this master's data, or the data in DIR there."),
     ] = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar="LOCATION", help="Backup to roll forward if all databases are damaged."),
+        typer.Option("--snapshot", metavar="LOCATION", help="Backup to consider besides the scheduled ones."),
     ] = None,
     etcd: options.Etcd = None,
     override: options.Unhashed = "",
@@ -41,15 +40,14 @@ def salvage(
 ) -> None:
     """Make a snapshot from a master's data, without a quorum.
 
-    Reads the data of the master whose WAL is the most advanced, and does not modify it. If every master's database
-    is damaged, replays the WAL onto a backup.
+    Combines the databases, backups and WALs on the masters, takes the furthest state that can be verified, and says
+    what is lost. The data is only read.
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
-    backup = SnapshotRequest.parse(
-        snapshot or LATEST, identity, "end", overrides=(override,), confirmation=Confirmation.REQUIRED, etcd=etcd
-    )
-    request = salvaging.SalvageRequest(to, backup, bool(snapshot), only, etcd)
+    backup = SnapshotRequest.parse(snapshot, identity) if snapshot else None
+    host, _, directory = (only or "").partition(":")
+    request = salvaging.SalvageRequest(to, backup, host, directory.rstrip("/"), etcd, identity, override == "unhashed")
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(salvaging.salvage, request, session), session, as_json)
 

@@ -67,6 +67,7 @@ class WalEnd:
     state_term: int = 0
     vote: int = 0
     is_damaged: bool = False
+    member_id: str = ""
 
 
 def read_wal_end(name: str, pieces: Iterable[bytes]) -> WalEnd:
@@ -158,7 +159,8 @@ def _advance(end: WalEnd, record: Record) -> WalEnd | None:
     end = replace(end, offset=end.offset + frame_bytes, crc=crc)
     try:
         if kind == METADATA:
-            return replace(end, cluster_id=f"{integer(data, 2) & 0xFFFF_FFFF_FFFF_FFFF:x}")
+            member_id, cluster_id = (f"{integer(data, field) & 0xFFFF_FFFF_FFFF_FFFF:x}" for field in (1, 2))
+            return replace(end, member_id=member_id, cluster_id=cluster_id)
         if kind == ENTRY:
             return replace(end, term=integer(data, 2), index=integer(data, 3))
         if kind == STATE:

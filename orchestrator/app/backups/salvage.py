@@ -1,25 +1,34 @@
-"""The `salvage` command: build a snapshot from the best surviving data when there is no quorum and no backup.
+"""The `salvage` command: build a snapshot from the best surviving data when there is no quorum.
 
-The snapshot is built on a master, and then downloaded into a spool: a private directory for temporary files.
+First, an etcd on the master with the most advanced WAL opens a copy of that master's data. Every other base that may
+get further is then brought to the laptop, where the WALs are replayed onto it.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+import posixpath
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from orchestrator.adapters.replay.files import write_snapshot
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.backups.salvage_search import Base, Salvaged, Search
+from orchestrator.app.replay.wal import MAX_LISTING_BYTES, WalAccess, wal_locations
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot, save_snapshot
+from orchestrator.app.sources.catalog import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, verify_download
 from orchestrator.core import timeouts
-from orchestrator.core.backups.catalog import BackupMetadata, describe_backup
+from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.backups.locations import HostLocation, LatestScheduled, NewestInDirectory
 from orchestrator.core.backups.salvage import (
     MAX_WAL_FILE_BYTES,
     SalvageCandidate,
@@ -28,19 +37,32 @@ from orchestrator.core.backups.salvage import (
     salvage_values,
     wal_end_query,
 )
+from orchestrator.core.backups.salvage_bases import (
+    StoredDatabase,
+    empty_database,
+    founding_entries,
+    is_within,
+    parse_databases,
+)
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.steps import step_script
+from orchestrator.core.replay.bases import BaseChoice
+from orchestrator.core.replay.point import AtEnd
+from orchestrator.core.replay.sources import SourceKind, WalSource, in_order_of_preference, parse_wal_listing
+from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult
+from orchestrator.core.text import printable
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_reader import RaftEntry
 
 SALVAGE_STEP, DATABASE_STEP = "backup.salvage", "backup.database"
 """The names of the salvage steps on a host. Each step runs the script with the same name."""
-_MAX_WAL_READS = 3
+_MAX_WAL_READS, _MAX_BACKUPS, _PAGE_BYTES = 3, 5, 4096
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,17 +70,19 @@ class SalvageRequest:
     """Where to write the salvaged snapshot.
 
     Attributes:
-        backup: The backup to roll forward if etcd can open no member's data. It is used only if ``names_backup``, or if
-            its replay reaches a member's own WAL.
+        backup: A backup, or a directory of them, to consider besides the scheduled ones.
         only_host: Restricts the choice to one master.
+        directory: The data on that master whose history is wanted, instead of the member's own.
         etcd: A binary to upload and use there.
     """
 
     path: Path
-    backup: SnapshotRequest
-    names_backup: bool = False
-    only_host: str | None = None
+    backup: SnapshotRequest | None = None
+    only_host: str = ""
+    directory: str = ""
     etcd: Path | None = None
+    identity: Path | None = None
+    allow_unhashed: bool = False
 
     def __post_init__(self) -> None:
         if self.path.suffix != ".db":
@@ -67,155 +91,341 @@ class SalvageRequest:
             raise UsageError(f"{self.path} already exists: choose another name")
         if self.etcd and not self.etcd.is_file():
             raise UsageError(f"--etcd {self.etcd} is not a file")
+        if self.directory and not (self.only_host and is_host_path(self.directory)):
+            raise UsageError(
+                f"--from needs a master, or a master and an absolute path: {self.only_host}:{self.directory}"
+            )
+
+
+@dataclass(slots=True)
+class _Remains:
+    """What the masters have.
+
+    Attributes:
+        masters: The masters whose data counts.
+        candidates: The members whose own WAL has an intact end, starting with the most advanced.
+        failed: For each master, why etcd cannot open its data.
+    """
+
+    masters: dict[str, HostFacts] = field(default_factory=dict)
+    candidates: tuple[SalvageCandidate, ...] = ()
+    databases: list[StoredDatabase] = field(default_factory=list)
+    wals: list[WalSource] = field(default_factory=list)
+    failed: dict[str, str] = field(default_factory=dict)
+
+    def is_own(self, database: StoredDatabase) -> bool:
+        etcd = self.masters[database.host].member.config
+        return etcd is not None and database.path == f"{etcd.member_path}/snap/db"
 
 
 async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
-    """Write a snapshot of the best surviving data. The last resort is the newest intact database without its WAL.
+    """Write a snapshot of the furthest state that can be verified.
 
-    Raises RefusedError if the cluster has a quorum or the masters hold data of different clusters. Raises
-    OrchestratorError if no master has data that etcd can open.
+    Raises RefusedError if the cluster has a quorum, or if it is unclear which cluster is meant. Raises
+    OrchestratorError if no base is intact.
     """
     if request.only_host:
         session.inventory.master(request.only_host)  # refuses another name before the first login
-    result = await _salvage(request, await session.cluster(), session)
-    return replace(result, next_command=session.shell_line(suggest_command("plan", "--snapshot", result.path)))
-
-
-async def _salvage(request: SalvageRequest, cluster: Cluster, session: Session) -> SalvageResult:
-    path, only_host, etcd = request.path, request.only_host, request.etcd
-    observation, at_utc = await _observe_masters(cluster), cluster.clock.now_utc()
-    facts_by_host, unreachable = observation.facts_by_host, observation.reasons
-    candidates, failed = await _find_candidates(cluster, facts_by_host, only_host)
-    directory, run = BackupDirectory(path.parent), new_run_id(cluster.clock)
-    for candidate in candidates:
-        facts = facts_by_host[candidate.host]
-        cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.description}")
-        try:
-            snapshot = await _salvage_member(cluster, facts, candidate, directory.spool, path.stem, run, etcd)
-        except SnapshotJobError as error:
-            failed[candidate.host] = str(error)
-            cluster.reporter.note(f"{candidate.host}: {error}")
-        else:
-            metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, candidate.end.cluster_id)
-            await directory.store(path.stem, directory.spool.part_path(path.stem), metadata, lambda _: None)
-            return SalvageResult(str(path), metadata, candidates, failed, unreachable)
-        finally:
-            directory.spool.discard(path.stem)
-    # With --from, the masters may hold different clusters, and so may the backups.
-    if request.names_backup or not only_host:
-        try:
-            metadata, replay = await _roll_backup_forward(request, facts_by_host, session)
-        except OrchestratorError as error:
-            if request.names_backup:
-                raise
-            cluster.reporter.note(f"no backup is rolled forward: {error.message}")
-        else:
-            return SalvageResult(str(path), metadata, candidates, failed, unreachable, replay)
-    usable = {
-        host: facts_by_host[host]
-        for host in failed
-        if facts_by_host[host].member.config and facts_by_host[host].volume.database_bytes
-    }
-    usable = {host: facts for host, facts in usable.items() if only_host or not facts.member.started_new_cluster}
+    cluster = await session.cluster()
+    observation, at_utc = await _observe_masters(cluster, request), cluster.clock.now_utc()
+    directory = BackupDirectory(request.path.parent)
+    remains = await _find_remains(cluster, observation.facts_by_host, request)
+    wal = WalAccess(remains.wals, cluster.reporter, cluster, observation.facts_by_host, identity=request.identity)
+    search = Search(wal, [source for source in remains.wals if _is_wanted_wal(source, request)], request.etcd)
     try:
-        if best := await _fetch_best_database(cluster, usable, directory.spool, path.stem, failed):
-            host, snapshot = best
-            metadata = describe_backup(cluster.inventory.cluster, at_utc, facts_by_host[host], snapshot)
-            await directory.store(path.stem, directory.spool.part_path(f"{path.stem}-{host}"), metadata, lambda _: None)
-            return SalvageResult(str(path), metadata, candidates, failed, unreachable)
+        await _Bases(request, session, cluster, remains, search, directory.spool).try_all()
+        if (best := search.best) is None:
+            raise _nothing_salvaged_error(search, remains.failed, observation.reasons)
+        if not request.directory:
+            await _refuse_if_started_empty(search, best)
+        part = best.path
+        if part.parent != directory.spool.path:  # it may be the operator's own file
+            part = directory.spool.part_path(request.path.stem)
+            save_snapshot(ReadableSnapshot(best.path, best.reach.base), part)
+        snapshot = verify_download(part)
+        facts = remains.masters.get(best.base.host) or next(iter(remains.masters.values()))
+        cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
+        metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id)
+        await directory.store(request.path.stem, part, metadata, lambda _: None)
+    except SnapshotJobError as error:
+        raise OrchestratorError(f"nothing salvaged: {error}") from error
     finally:
-        for host in usable:
-            directory.spool.discard(f"{path.stem}-{host}")
-    reasons = "; ".join(f"{host}: {reason}" for host, reason in (failed | unreachable).items()) or "no master responds"
-    advice = "; with --snapshot BACKUP, the WAL or its archive is replayed onto that backup"
-    raise OrchestratorError(f"nothing salvaged: {reasons}{advice}", suggest_command("check"))
+        for suffix in ("", *(f"-{host}" for host in remains.masters)):
+            directory.spool.discard(f"{request.path.stem}{suffix}")
+    return SalvageResult(
+        str(request.path),
+        metadata,
+        remains.candidates,
+        remains.failed,
+        observation.reasons,
+        best.reach.base,
+        search.measure_loss(),
+        best.replay,
+        search.unused,
+        session.shell_line(_suggest_plan(request.path, snapshot, observation)),
+    )
 
 
-async def _roll_backup_forward(
-    request: SalvageRequest, facts_by_host: Mapping[str, HostFacts], session: Session
-) -> tuple[BackupMetadata, ReplayFacts]:
-    """Replay the masters' WALs onto the backup, and store the result. Raises OrchestratorError."""
-    cluster, path, directory = await session.cluster(), request.path, BackupDirectory(request.path.parent)
-    replayed = await load_snapshot(request.backup, session)
-    assert replayed.replay is not None
-    # An archive or a run's kept data may end hours before an intact database.
-    if not (request.names_backup or replayed.replay.ends_in_live_wal):
-        reached = replayed.replay.time_utc or f"revision {replayed.replay.revision}"
-        raise RefusedError(f"`--snapshot latest` would reach only {reached}, not the WAL of a member")
-    save_snapshot(replayed, directory.spool.part_path(path.stem))
-    try:
-        facts = facts_by_host[replayed.replay.sources[-1].partition(":")[0]]
-        snapshot = verify_download(directory.spool.part_path(path.stem))
-        metadata = describe_backup(cluster.inventory.cluster, cluster.clock.now_utc(), facts, snapshot)
-        await directory.store(path.stem, directory.spool.part_path(path.stem), metadata, lambda _: None)
-    finally:
-        directory.spool.discard(path.stem)
-    return metadata, replayed.replay
+@dataclass(frozen=True, slots=True)
+class _Bases:
+    """Fetches the bases, cheapest and most certain first, and skips those that cannot get further."""
 
+    request: SalvageRequest
+    session: Session
+    cluster: Cluster
+    remains: _Remains
+    search: Search
+    spool: Spool
 
-async def _fetch_best_database(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], spool: Spool, name: str, failed: dict[str, str]
-) -> tuple[str, SnapshotFacts] | None:
-    """Download each master's database, and return the host and the facts of the best one, or None if none is intact.
+    async def try_all(self) -> None:
+        remains, search = self.remains, self.search
+        if self.request.backup:  # a mistyped name should not cost a whole salvage
+            await locate_snapshot(self.request.backup.location, self.session)
+        for candidate in remains.candidates[:1]:
+            await self._try_member(candidate)
+        databases = sorted(remains.databases, key=lambda database: database.written_s, reverse=True)
+        for database in filter(self._is_wanted, databases):
+            await self._try_database(database)
+        # This precedes the old databases, because it is certain to be of the WAL's history.
+        for source in in_order_of_preference(remains.wals):
+            await self._try_empty_database(source)
+        for database in databases:
+            if not self._is_wanted(database):
+                await self._try_database(database)
+        for candidate in remains.candidates[1:]:
+            is_ahead = (
+                not (search.best and search.best.reach.is_wanted) or candidate.end.index > search.best.reach.index
+            )
+            if is_ahead and not search.is_complete:
+                await self._try_member(candidate)
+        if self.request.backup:
+            await self._try_backups(self.request.backup, is_named=True)
+        # Only a majority of the WALs is certain to have every write, including those in the backups.
+        has_majority = len(remains.candidates) > len(self.cluster.inventory.masters) // 2
+        is_restricted = has_majority or bool(self.request.only_host)
+        if remains.masters and not (search.is_complete and is_restricted):
+            await self._try_backups(SnapshotRequest(LatestScheduled(), self.request.identity), is_named=False)
 
-    The best database is the intact one with the highest consistent index. If a master's database is unusable, the
-    reason is appended to that master's entry in ``failed``.
-    """
-    intact: dict[str, SnapshotFacts] = {}
-    run = new_run_id(cluster.clock)
-    for host, facts in facts_by_host.items():
-        assert facts.member.config is not None
-        cluster.reporter.note(f"reading the database of {host}, without its WAL")
-        values = {"member": facts.member.config.member_path}
+    def _is_wanted(self, database: StoredDatabase) -> bool:
+        if self.request.directory:
+            return is_within(database.path, self.request.directory)
+        return self.remains.is_own(database)
+
+    async def _try_member(self, candidate: SalvageCandidate) -> None:
+        facts, name = self.remains.masters[candidate.host], f"{self.request.path.stem}-{candidate.host}"
+        self.cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.description}")
         try:
-            async with remote_snapshot_job(cluster, facts, run) as job:
-                await job.run_step(
-                    DATABASE_STEP, Script(file=step_script(DATABASE_STEP), values={**values}, timeout_s=timeouts.COPY_S)
-                )
-                intact[host] = await job.download(spool, f"{name}-{host}")
+            run = new_run_id(self.cluster.clock)
+            await _salvage_member(self.cluster, facts, candidate, self.spool, name, run, self.request.etcd)
         except SnapshotJobError as error:
-            failed[host] += f"; its database: {error}"
-    if len({snapshot.kube_system_uid for snapshot in intact.values()}) > 1:
-        raise RefusedError("the masters hold data of different clusters: choose a master with --from")
-    return max(intact.items(), key=lambda item: (item[1].consistent_index or 0, item[1].revision), default=None)
+            self.remains.failed[candidate.host] = str(error)
+            self.cluster.reporter.note(f"{candidate.host}: {error}")
+        else:
+            file = ReadableSnapshot(self.spool.part_path(name), f"the database and WAL of {candidate.host}")
+            base = Base(file, candidate.host, candidate.written_s, candidate.host)
+            self.search.offer_replayed_by_etcd(base, candidate.end.index)
+
+    def _may_get_further(self, database: StoredDatabase) -> bool:
+        """Rule out what needs no download: a database is never ahead of its own intact WAL."""
+        if not (self.search.is_complete and self.search.best):
+            return True
+        if self.remains.is_own(database):
+            return all(candidate.host != database.host for candidate in self.remains.candidates)
+        own_wal = database.own_wal(self.remains.wals)
+        is_behind = bool(own_wal and own_wal.end and own_wal.end[1] <= self.search.best.reach.index)
+        return not (database.is_kept_by_run or is_behind)
+
+    async def _try_database(self, database: StoredDatabase) -> None:
+        if not self._may_get_further(database):
+            return
+        self.cluster.reporter.note(f"reading {database}")
+        facts, spool = self.remains.masters[database.host], self.session.new_spool()
+        script = Script(file=step_script(DATABASE_STEP), values={"database": database.path}, timeout_s=timeouts.COPY_S)
+        try:
+            async with remote_snapshot_job(self.cluster, facts, new_run_id(self.cluster.clock)) as job:
+                await job.run_step(DATABASE_STEP, script)
+                await job.download(spool, "base")
+        except SnapshotJobError as error:
+            self.search.unused[str(database)] = str(error).removeprefix("the snapshot failed: ")
+            return
+        is_alone = self.remains.is_own(database) or posixpath.basename(database.path) != "db"
+        base = Base(
+            ReadableSnapshot(spool.part_path("base"), str(database), spool=spool),
+            database.host,
+            database.written_s,
+            selector=str(database) if is_alone else f"{database.host}:{database.member_path}",
+            is_wanted=self._is_wanted(database),
+            is_replaced=database.is_kept_by_run,
+        )
+        await self.search.try_base(base, spool)
+
+    async def _try_empty_database(self, source: WalSource) -> None:
+        """Continue only with WALs that begin later: a restored cluster's WAL can begin with the same entries."""
+        is_replaced = bool(source.kept_by) and source not in self.search.wanted_wals
+        if self.search.is_complete or is_replaced or not (founding := await _read_founding(self.search, source)):
+            return
+        spool, name = self.session.new_spool(), f"an empty database, where {source} begins"
+        try:
+            buckets = empty_database(founding, self.remains.masters[source.host].member.version)
+        except WalError as error:
+            self.search.unused[name] = str(error)
+            return
+        write_snapshot(spool.part_path("base"), buckets, _PAGE_BYTES, UNCONFIRMED_TRANSACTION)
+        file = ReadableSnapshot(spool.part_path("base"), name, spool=spool)
+        selector = "" if source.kind is SourceKind.ARCHIVE else str(source)
+        later = [other for other in self.remains.wals if other.segments[0].first_index > len(founding)]
+        await self.search.try_base(Base(file, source.host, selector=selector), spool, [source, *later])
+
+    async def _try_backups(self, backups: SnapshotRequest, *, is_named: bool) -> None:
+        """Try the newest backup, and older ones while the last was damaged or of another history."""
+        choice, name = BaseChoice(AtEnd()), backups.typed or "the scheduled backups"
+        for _ in range(_MAX_BACKUPS):
+            previous = choice.chosen
+            try:
+                location = await locate_snapshot(backups.location, self.session, choice.pick)
+                name, spool = str(location), self.session.new_spool()
+                file = await load_snapshot(replace(backups, location=location), self.session)
+            except OrchestratorError as error:
+                if is_named and isinstance(error, UsageError):
+                    raise
+                if choice.chosen or is_named or not error.message.startswith("no good backup"):
+                    self.search.unused[name] = error.message
+            else:
+                host = location.host if isinstance(location, HostLocation) else ""
+                taken_s = choice.chosen.taken_at_s if choice.chosen else 0
+                base = Base(file, host, taken_s, allow_unhashed=self.request.allow_unhashed)
+                if await self.search.try_base(base, spool):
+                    return
+            choice.rule_out_chosen()
+            if choice.chosen is previous or not choice.has_candidate or self.search.is_complete:
+                return
 
 
-async def _observe_masters(cluster: Cluster) -> Observation:
+async def _read_founding(search: Search, source: WalSource) -> Sequence[RaftEntry]:
+    if source.segments[0].first_index <= 1:
+        with suppress(WalError, UsageError):  # a replay from another base reports the damage or the missing key
+            return founding_entries(await search.wal.fetch(source, source.segments[0]))
+    return ()
+
+
+async def _refuse_if_started_empty(search: Search, best: Salvaged) -> None:
+    """Raise RefusedError if the members' data is that of a new cluster, and more data was moved aside for it."""
+    revision = best.reach.snapshot.facts.revision
+    others = [other for other in search.other_histories if other.base.selector and not other.base.is_replaced]
+    old = max(others, key=lambda other: other.reach.snapshot.facts.revision, default=None)
+    own_wal = next((source for source in search.wanted_wals if source.kind is SourceKind.LIVE), None)
+    if old and old.reach.snapshot.facts.revision > revision and own_wal and await _read_founding(search, own_wal):
+        raise RefusedError(
+            f"the members' data is of a cluster that started empty, and has revision {revision}; "
+            f"{old.base.selector} has other data, up to revision {old.reach.snapshot.facts.revision}; "
+            f"for the former, use --from {own_wal}",
+            _retry_from(old.base.selector),
+        )
+
+
+def _retry_from(selector: str) -> NextStep:
+    return NextStep(("--from", selector), "again", replaced_option="--from")
+
+
+def _nothing_salvaged_error(
+    search: Search, failed: Mapping[str, str], unreachable: Mapping[str, str]
+) -> OrchestratorError:
+    reasons = "; ".join(f"{name}: {reason}" for name, reason in {**failed, **search.unused, **unreachable}.items())
+    message = f"nothing salvaged: {printable(reasons) or 'no database and no WAL was found'}"
+    others = [other for other in search.other_histories if other.base.selector]
+    if newest := max(others, key=lambda other: other.reach.time_s, default=None):
+        return OrchestratorError(message, _retry_from(newest.base.selector))
+    advice = (
+        "repair the masters that were not read" if unreachable else "no remedy is known with what is on the masters"
+    )
+    return OrchestratorError(
+        f"{message}; {advice}; a backup or a disk snapshot from elsewhere can be named with --snapshot"
+    )
+
+
+def _suggest_plan(path: Path, snapshot: SnapshotFacts, observation: Observation) -> NextStep:
+    """Return the `plan` command, with the options without which it would be refused."""
+    options = [word for host in observation.reasons for word in ("--without", host)]
+    live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
+    if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
+        options += ("--override", "other-cluster")
+    return suggest_command("plan", "--snapshot", str(path), *options)
+
+
+async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observation:
     """Gather facts from the masters, some of which may be unreachable.
 
-    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum.
+    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum and no
+    other data is named.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(observation)
     refusals.refuse_ambiguous_etcd(observation)
-    if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
-        raise RefusedError("the members have a quorum: take a backup instead", suggest_command("backup", "--to", "."))
+    if not request.directory and any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
+        raise RefusedError(
+            "the members have a quorum: take a backup instead, or name data that was moved aside with --from HOST:DIR",
+            suggest_command("backup", "--to", "."),
+        )
     return observation
 
 
-async def _find_candidates(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], only_host: str | None
-) -> tuple[tuple[SalvageCandidate, ...], dict[str, str]]:
-    """Return the masters that have data, best first, and for each of the other masters the reason why it has none.
+def _is_wanted_wal(source: WalSource, request: SalvageRequest) -> bool:
+    if request.directory:
+        return is_within(source.directory, request.directory)
+    return source.kind is SourceKind.LIVE
 
-    Raises RefusedError.
-    """
-    in_new_cluster = {name for name, facts in facts_by_host.items() if facts.member.started_new_cluster}
-    queried = [
-        facts
-        for name, facts in facts_by_host.items()
-        if only_host == name or (only_host is None and name not in in_new_cluster)
-    ]
-    candidates: list[SalvageCandidate] = []
-    failed = {} if only_host else dict.fromkeys(in_new_cluster, "its etcd has started a new cluster")
-    cluster.reporter.note(f"reading the end of etcd's WAL on {', '.join(facts.host for facts in queried)}")
-    ends = await asyncio.gather(*(_read_wal_end(cluster, facts) for facts in queried))
-    for facts, end in zip(queried, ends, strict=True):
-        if isinstance(end, SalvageCandidate):
-            candidates.append(end)
+
+async def _find_remains(cluster: Cluster, facts_by_host: Mapping[str, HostFacts], request: SalvageRequest) -> _Remains:
+    """List the masters' data. Raises RefusedError if the members' own WALs are of different clusters."""
+    remains = _Remains()
+    for host, facts in facts_by_host.items():
+        if request.only_host in ("", host) and facts.member.config:
+            remains.masters[host] = facts
+        elif request.only_host in ("", host):
+            remains.failed[host] = "its etcd configuration cannot be read"
+    cluster.reporter.note(f"looking for etcd's data on {', '.join(remains.masters) or 'no master'}")
+    await asyncio.gather(*(_list_remains(cluster, facts, request, remains) for facts in remains.masters.values()))
+    remains.candidates = rank_candidates(sorted(remains.candidates, key=lambda candidate: candidate.host))
+    if any(_is_wanted_wal(source, request) for source in remains.wals) and request.directory:
+        # The member's own WAL would be read first, and may be of a new cluster with the same ids.
+        remains.wals = [wal for wal in remains.wals if wal.kind is not SourceKind.LIVE or _is_wanted_wal(wal, request)]
+    paths = (*(database.path for database in remains.databases), *(source.directory for source in remains.wals))
+    if request.directory and remains.masters and not any(is_within(path, request.directory) for path in paths):
+        raise UsageError(f"{request.only_host}:{request.directory} has no database and no WAL of etcd")
+    return remains
+
+
+async def _list_remains(cluster: Cluster, facts: HostFacts, request: SalvageRequest, remains: _Remains) -> None:
+    host, etcd = facts.host, facts.member.config
+    assert etcd is not None
+    values = {**wal_locations(cluster, host, etcd, _backup_directory(request)), "named": request.directory}
+    output = await cluster.query(host, Script(file="observe/remains.sh", values=values), MAX_LISTING_BYTES)
+    databases = parse_databases(host, output.text)
+    wals = list({source.directory: source for source in reversed(parse_wal_listing(host, output.text))}.values())
+    if facts.member.started_new_cluster and not request.only_host:
+        remains.failed[host] = "its etcd has started a new cluster"
+        databases = [database for database in databases if not remains.is_own(database)]
+        wals = [source for source in wals if source.kind is not SourceKind.LIVE]
+    elif not request.directory:
+        own = await _read_wal_end(cluster, facts)
+        if isinstance(own, SalvageCandidate):
+            remains.candidates += (own,)
+            end = own.end.term, own.end.index
+            wals = [replace(source, end=end) if source.kind is SourceKind.LIVE else source for source in wals]
         else:
-            failed[facts.host] = str(end)
-    return rank_candidates(candidates), failed
+            remains.failed[host] = str(own)
+    if output.exit_code != 0:
+        remains.failed.setdefault(host, f"its data was not listed: {output.detail or f'exit {output.exit_code}'}")
+    remains.databases += databases
+    remains.wals += wals
+
+
+def _backup_directory(request: SalvageRequest) -> str:
+    """Return the directory of the named backup if that is on a master, because an archive of the WAL may be in it."""
+    location = request.backup.location if request.backup else None
+    if isinstance(location, NewestInDirectory) and isinstance(location.location, HostLocation):
+        return location.location.path.rstrip("/")
+    return posixpath.dirname(location.path) if isinstance(location, HostLocation) else ""
 
 
 async def _read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate | SnapshotJobError:

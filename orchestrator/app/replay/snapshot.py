@@ -83,25 +83,39 @@ async def replay_snapshot(
     if isinstance(point, AtRevision) and point.revision < base.facts.revision:
         raise too_new_base_error(point.revision, base.facts.revision)
     real_etcd = _choose_real_etcd(base, wal, request)
-    path = spool.part_path("replayed")
     async with _replay_wal(source, base, wal, spool, records_requests=bool(real_etcd)) as replayed:
         replay, sequence = replayed.replay, replayed.sequence
         if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
         position = locate(replay, point, prefix, replayed.stop_reason, wal.decrypt)
-        checks = await check_replay(replay, sequence, wal)
-        wal.reporter.note(f"writing the snapshot of revision {position.revision}")
-        writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
-        if real_etcd:
-            real, facts = await asyncio.gather(
-                real_etcd.replay(base, replayed.recorder.requests(position.raft_index), spool), writing
-            )
-            checks.append(_require_same_result(real.description, real.result, facts))
-        else:
-            facts = await writing
-            if request.confirmation is not Confirmation.SKIP:
-                detail = "a real etcd's own replay: none of this version was found; name one with --etcd FILE"
-                checks.append(ReplayCheck(name="real-etcd", has_passed=False, detail=detail))
+        return await write_replayed(source, replayed, position, request, real_etcd, wal, spool)
+
+
+async def write_replayed(
+    source: ReadableSnapshot,
+    replayed: ReplayedWal,
+    position: ReplayPosition,
+    request: ReplayRequest,
+    real_etcd: RealEtcd | None,
+    wal: WalAccess,
+    spool: Spool,
+) -> ReadableSnapshot:
+    """Check a replay, and write the snapshot of one of its positions. Raises OrchestratorError if a check fails."""
+    replay, sequence, path = replayed.replay, replayed.sequence, spool.part_path("replayed")
+    base, point = replay.base, request.point
+    checks = await check_replay(replay, sequence, wal)
+    wal.reporter.note(f"writing the snapshot of revision {position.revision}")
+    writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
+    if real_etcd:
+        real, facts = await asyncio.gather(
+            real_etcd.replay(base, replayed.recorder.requests(position.raft_index), spool), writing
+        )
+        checks.append(_require_same_result(real.description, real.result, facts))
+    else:
+        facts = await writing
+        if request.confirmation is not Confirmation.SKIP:
+            detail = "a real etcd's own replay: none of this version was found; name one with --etcd FILE"
+            checks.append(ReplayCheck(name="real-etcd", has_passed=False, detail=detail))
     replay_facts = ReplayFacts(
         base=source.address,
         base_sha256=base.facts.sha256,
@@ -159,7 +173,7 @@ def _open_base(source: ReadableSnapshot, reporter: Reporter, *, allow_unhashed: 
 
 
 @dataclass(frozen=True, slots=True)
-class _Replayed:
+class ReplayedWal:
     """A replay that has reached the end of the WAL, or has stopped for ``stop_reason``."""
 
     replay: Replay
@@ -171,7 +185,7 @@ class _Replayed:
 @asynccontextmanager
 async def _replay_wal(
     source: ReadableSnapshot, base: ParsedSnapshot, wal: WalAccess, spool: Spool, *, records_requests: bool
-) -> AsyncIterator[_Replayed]:
+) -> AsyncIterator[ReplayedWal]:
     """Replay the WAL onto the base, in scratch files that are deleted afterwards.
 
     A cluster that was restored with its old token has the old ids, so its WAL can pass for the base's continuation
@@ -188,7 +202,7 @@ async def _replay_wal(
             if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):
                 hint = "" if sequence.used else "`--wal DIR` can read a copy of the WAL or of the backup directory"
                 stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note, hint))))
-                yield _Replayed(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
+                yield ReplayedWal(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
                 return
 
 

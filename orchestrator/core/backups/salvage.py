@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
-from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import decompress_output
@@ -103,6 +102,7 @@ def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -
         "name": etcd.member,
         "member": etcd.member_path,
         "wal": etcd.wal_dir,
+        "owner": candidate.end.member_id,
         "log": candidate.wal_file,
         "sha256": candidate.sha256,
         "quota": str(etcd.quota_bytes),
@@ -110,12 +110,3 @@ def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -
         "record": b64encode(commit_frame(candidate.end)).decode(),
         "seconds": str(timeouts.COPY_S),
     }
-
-
-def describe_missing_writes(metadata: BackupMetadata) -> str:
-    """Describe the writes that a snapshot may lack if it is a copy of a member's database without the WAL."""
-    index = metadata.snapshot.consistent_index
-    return (
-        f"this is the database of {metadata.host} at index {index}, without its WAL: it lacks "
-        "the writes that this member had not applied and saved, at least those of its last 100 ms"
-    )

@@ -140,7 +140,7 @@ class WalSequence:
         if self._uncommitted_count:
             entries = pluralize(self._uncommitted_count, "last write")
             notes = [f"{entries} left out: only the WALs of a quorum of members can show that they were committed"]
-        if self.used and self.used[-1].kind is SourceKind.KEPT:
+        if self.used and self.used[-1].kept_by:
             notes.append(f"everything written after run {self.used[-1].kept_by}, which set this WAL aside")
         return "; ".join(filter(None, notes))
 

@@ -7,6 +7,7 @@ from typing import Literal
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.model.replay import ReplayFacts
@@ -74,14 +75,19 @@ class SalvageDocument(_TakenDocument):
     """The result of salvaging a snapshot from a master's data directory.
 
     Attributes:
-        may_be_missing: A description of the writes that the snapshot may lack. It is set if no WAL was usable.
-        replay: How the snapshot was made from a backup and the WAL, if it was.
+        may_be_missing: A description of the writes that the snapshot may lack. It is empty if `lost.entries` is 0.
+        base: The data that the snapshot was made from.
+        unused: For each other database or backup that was tried, why it was not taken.
+        replay: How the WAL was replayed onto the base, unless etcd has opened the member's data or no WAL was used.
         candidates: The masters that have data, best first.
         silent: The unreachable masters, each with the reason. They may have newer writes.
     """
 
     kind: Literal["salvage"] = "salvage"
     may_be_missing: str = ""
+    base: str
+    lost: SalvageLoss
+    unused: dict[str, str]
     replay: ReplayFacts | None = None
     candidates: tuple[WalPosition, ...]
     silent: dict[str, str]

@@ -9,7 +9,8 @@ from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
-from orchestrator.core.backups.salvage import SalvageCandidate, describe_missing_writes
+from orchestrator.core.backups.salvage import SalvageCandidate
+from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus, status_lines
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
 from orchestrator.core.model.plan import Plan
@@ -26,7 +27,6 @@ from orchestrator.core.report.backup_documents import (
     WalPosition,
 )
 from orchestrator.core.report.output import Lines, Result, Summary
-from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.text import format_size, format_utc, pluralize, printable
 from orchestrator.errors import OrchestratorError, UnprovenError, suggest_command
 
@@ -113,7 +113,8 @@ class SalvageResult(Summary):
         candidates: The masters that have data, starting with the one whose WAL is the most advanced.
         failed: For each master that provided no snapshot, the reason.
         unreachable: For each master that could not be queried, the reason.
-        replay: How the snapshot was made from a backup and the WAL, if it was.
+        replay: How the WAL was replayed onto the base, unless etcd has opened the member's data or no WAL was used.
+        unused: For each other base that was tried, why it was not taken.
     """
 
     path: str
@@ -121,29 +122,33 @@ class SalvageResult(Summary):
     candidates: Sequence[SalvageCandidate]
     failed: Mapping[str, str]
     unreachable: Mapping[str, str]
+    base: str
+    loss: SalvageLoss
     replay: ReplayFacts | None = None
+    unused: Mapping[str, str] = field(default_factory=dict)
     next_command: str = ""
 
     def lines(self) -> Lines:
-        metadata, candidates, failed, is_replayed = self.metadata, self.candidates, self.failed, bool(self.replay)
-        saved = metadata.snapshot
+        failed, saved = self.failed, self.metadata.snapshot
         lines = [
             ("saved", f"{self.path} ({format_size(saved.size_bytes)}), every page and its sha256 checked"),
             ("content", f"revision {saved.revision}, {pluralize(saved.live_keys, 'key')}, HashKV {saved.hash_kv}"),
         ]
-        for candidate in candidates:
-            taken = "taken: " if candidate.host == metadata.host and not is_replayed else ""
+        for candidate in self.candidates:
             failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
-            lines.append((candidate.host, f"{taken}{candidate.description}{failure}"))
-        candidate_hosts = {candidate.host for candidate in candidates}
-        if metadata.host in failed and not is_replayed:
-            lines.append(("may be missing", describe_missing_writes(metadata)))
-        lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
+            lines.append((candidate.host, f"{candidate.description}{failure}"))
+        candidate_hosts = {candidate.host for candidate in self.candidates}
+        lines += [(host, reason) for host, reason in failed.items() if host not in candidate_hosts]
+        lines += [("not used", f"{base}: {reason}") for base, reason in self.unused.items()]
+        lines.append(("taken", self.base))
+        if self.replay:
+            lines += [("with the WAL", source) for source in self.replay.sources]
+            lines += [("passed" if check.has_passed else "not checked", check.detail) for check in self.replay.checks]
         lines += [
             (host, f"not read, and it may have newer writes: {reason}") for host, reason in self.unreachable.items()
         ]
-        lines += replay_lines(self.replay) if self.replay else ()
-        return (*lines, ("next", self.next_command))
+        lines.append(("lost", self.loss.description))
+        return (*((label, printable(text)) for label, text in lines), ("next", self.next_command))
 
     def document(self) -> SalvageDocument:
         positions = tuple(
@@ -152,12 +157,12 @@ class SalvageResult(Summary):
             )
             for candidate in self.candidates
         )
-        missing = (
-            describe_missing_writes(self.metadata) if self.metadata.host in self.failed and not self.replay else ""
-        )
         return SalvageDocument(
             replay=self.replay,
-            may_be_missing=missing,
+            may_be_missing="" if self.loss.entries == 0 else self.loss.description,
+            base=self.base,
+            lost=self.loss,
+            unused=dict(self.unused),
             path=self.path,
             facts=self.metadata,
             failed=dict(self.failed),

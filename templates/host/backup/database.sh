@@ -1,9 +1,8 @@
-# Builds a snapshot from a member's database alone, for when its WAL is damaged. The original data is only read.
-# values: member
+# Builds a snapshot from a database alone, without a WAL. The original data is only read.
+# values: database
 #   RUN/safety.db   the snapshot
 {% include "host/lib/etcd/throwaway_etcd.sh" %}
 {% include "host/lib/etcd/seal_database.sh" %}
-database=$member/snap/db
 [ -s "$database" ] || { echo "there is no $database"; exit 1; }
 enter_work_directory "$STATE/$RUN/salvage"
 mkdir -p member/snap || exit 1

@@ -90,5 +90,4 @@ def assert_salvage_prefers_database_to_archive(lab, laptop, target):
     each(MASTERS, lambda master: lab.damage_wal(master.name))
     ended = laptop.run("salvage", "-i", lab.inventory, "--to", target, "--etcd", ETCD)
     assert ended.code == 0, ended
-    assert "`--snapshot latest` would reach only" in ended.err, ended
     assert VALUE.encode() in target.read_bytes()

@@ -59,9 +59,11 @@ def test_salvage_has_every_acknowledged_write(host: FakeHost, version: str) -> N
 
 @WITHOUT_APPLETS
 @pytest.mark.full
-def test_separate_wal_directory_is_salvaged(host: FakeHost) -> None:
+def test_separate_wal_directory_wins_over_a_stale_one(host: FakeHost) -> None:
     wal = host.root / "wal"
     revision = write_survivor_data(host, Tools(), f"--wal-dir={wal}")
+    (host.member / "wal").mkdir()
+    (host.member / "wal/0000000000000007-0000000000000009.wal").write_bytes(b"stale")
     result = salvage(host, Tools(), wal)
     assert result.returncode == 0, result.stdout + result.stderr
     assert open_snapshot(host.folder / "safety.db").facts.revision == revision
@@ -83,8 +85,9 @@ def test_symlinked_wal_is_copied(host: FakeHost) -> None:
 
 @ONE_SHELL
 def test_data_that_etcd_cannot_open_leaves_nothing(host: FakeHost) -> None:
-    write_survivor_data(host, Tools())
-    (host.member / "snap/db").write_bytes(bytes(8192))
+    write_survivor_data(host, Tools(), flush=True)
+    with (host.member / "snap/db").open("r+b") as database:
+        database.write(bytes(8192))
     result = salvage(host, Tools())
     assert result.returncode == 1
     assert result.stdout.splitlines()[-1].startswith(f"etcd cannot open a copy of {host.member}: ")
@@ -129,6 +132,6 @@ def test_damaged_wal_is_reported_and_database_alone_gives_snapshot(host):
         file.write(b"damage" * 4)
     with pytest.raises(WalError, match="is damaged at byte"):
         salvage(host, Tools())
-    assert host.act("backup/database.sh", member=host.member).returncode == 0
+    assert host.act("backup/database.sh", database=host.member / "snap/db").returncode == 0
     facts = open_snapshot(host.folder / "safety.db").facts
     assert (facts.hashed, revision // 2 < facts.revision <= revision) == (True, True)

@@ -16,6 +16,7 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
 from orchestrator.core.backups.salvage import SalvageCandidate
+from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
@@ -163,6 +164,8 @@ SAMPLES: dict[str, BaseModel] = {
         (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),),
         {},
         {"master-2": "timed out"},
+        "the database and WAL of master-1",
+        SalvageLoss(entries=0, after_index=7, from_utc=None, until_utc=None, description="nothing"),
     ).document(),
     "saved-plan": PLAN,
     "schedule": ScheduleChange(("master-1: + a line",)).document(),

@@ -17,8 +17,8 @@ from orchestrator.app.backups.schedules import plan_schedule
 from orchestrator.app.backups.take import back_up
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.distros import KUBLR
@@ -51,9 +51,7 @@ def cluster() -> Cluster:
 
 async def test_salvage_continues_with_other_masters(tmp_path: Path) -> None:
     with pytest.raises(OrchestratorError, match=r"nothing salvaged: master-1: .*I/O error; master-3: login refused"):
-        await salvage(
-            SalvageRequest(tmp_path / "a.db", SnapshotRequest.parse("latest", None, "end")), Session.on(cluster())
-        )
+        await salvage(SalvageRequest(tmp_path / "a.db"), Session.on(cluster()))
 
 
 async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
@@ -81,8 +79,7 @@ async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
 def test_salvage_result_names_unreachable_masters() -> None:
     facts = describe_backup("prod-1", "2026-11-23T03:00:07Z", builders.masters()["master-1"], builders.snapshot_facts())
     unreachable = {"master-3": "login refused"}
-    assert (
-        "may have newer writes: login refused"
-        in dict(SalvageResult("a.db", facts, (), {}, unreachable).lines())["master-3"]
-    )
-    assert SalvageResult("a.db", facts, (), {}, unreachable).document().silent == unreachable
+    loss = SalvageLoss(entries=0, after_index=7, from_utc=None, until_utc=None, description="nothing")
+    result = SalvageResult("a.db", facts, (), {}, unreachable, "master-1", loss)
+    assert "may have newer writes: login refused" in dict(result.lines())["master-3"]
+    assert result.document().silent == unreachable

@@ -1,0 +1,254 @@
+"""`salvage` on the remains of a real etcd, behind a real sshd. Only the masters' facts are made up."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.app.backups.salvage import SalvageRequest, salvage
+from orchestrator.app.session.cluster import open_cluster
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
+from orchestrator.core.report.backups import SalvageResult
+from orchestrator.errors import OrchestratorError, RefusedError
+from orchestrator.etcd.wal import read_wal_end
+from tests.integration.ssh.conftest import host, inventory
+from tests.integration.ssh.sshd import Sshd
+from tests.support import builders, snapshots
+from tests.support.snapshots import Member, Tools
+
+EARLY, LAST = 31, 61
+"""The revisions of the backup, and of the last write."""
+full = pytest.mark.full
+
+
+def write_keys(member: Member, count: int, value: bytes) -> None:
+    for number in range(count):
+        snapshots.put(member, f"/registry/pods/a/{value.decode()}-{number}", value * 50)
+
+
+def trim_wal(data: Path) -> None:
+    """Cut the preallocated zeros off, because copying them takes most of a test's time."""
+    for path in (data / "member/wal").iterdir():
+        if path.suffix == ".wal":
+            os.truncate(path, read_wal_end(path.name, [path.read_bytes()]).offset + 4096)
+        else:
+            path.unlink()
+
+
+@dataclass(frozen=True)
+class History:
+    """One member's data after two rounds of writes, and copies from between them."""
+
+    member: Member
+    tools: Tools
+    data: Path
+    early: Path
+    backup: Path
+    hash_kv: int
+
+
+@pytest.fixture(scope="module", params=snapshots.EVERY_VERSION)
+def history(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> History:
+    root, (member,), tools = (
+        tmp_path_factory.mktemp("history"),
+        snapshots.members("etcd0"),
+        snapshots.tools_of(request.param),
+    )
+    with snapshots.running(member, root / "data", "--snapshot-count=10", tools=tools):
+        write_keys(member, EARLY - 1, b"early")
+        snapshots.save(member, root / "backup.db", tools)
+    shutil.copytree(root / "data", root / "early")
+    with snapshots.running(member, root / "data", "--snapshot-count=10", tools=tools):
+        write_keys(member, LAST - EARLY, b"late")
+        hash_kv = open_snapshot(snapshots.save(member, root / "last.db", tools)).facts.hash_kv
+    trim_wal(root / "data")
+    trim_wal(root / "early")
+    return History(member, tools, root / "data", root / "early", root / "backup.db", hash_kv)
+
+
+@dataclass
+class Scene:
+    history: History
+    sshd: Sshd
+    root: Path
+    wal_dir: str = ""
+
+    def member(self, number: int = 1) -> Path:
+        return self.root / f"master-{number}/etcd/member"
+
+    @property
+    def database(self) -> Path:
+        return self.member() / "snap/db"
+
+    def zero_database(self) -> None:
+        self.database.write_bytes(bytes(self.database.stat().st_size))
+
+    def damage_wal(self, share: float) -> None:
+        (path,) = (self.member() / "wal").glob("*.wal")
+        with path.open("r+b") as file:
+            file.seek(int((path.stat().st_size - 4096) * share))
+            file.write(b"damage" * 4)
+
+    def start_again(self, keys: int, *, restored: bool) -> None:
+        """Begin another history with the same ids."""
+        data, member, tools = self.root / "again", self.history.member, self.history.tools
+        if restored:
+            snapshots.restore(self.history.backup, member, data, "etcd-cluster", tools=tools)
+        with snapshots.running(member, data, tools=tools):
+            write_keys(member, keys, b"again")
+        trim_wal(data)
+        (data / "member").rename(self.member())
+
+    async def salvage(self, backup: Path | None = None, source: str = "") -> SalvageResult:
+        """Salvage, and check the suggested snapshot as `plan` does."""
+        names = sorted(path.name for path in self.root.glob("master-*"))
+        hosts = [host(self.sshd, state=self.root / name / "state", name=name, node=name) for name in names]
+        named = SnapshotRequest.parse(str(backup), None) if backup else None
+        only_host, _, directory = source.partition(":")
+        async with open_cluster(inventory(*hosts), QuietReporter()) as cluster:
+            for name, facts in builders.masters(len(names)).items():
+                data = self.root / name / "etcd"
+                paths = {"data": str(data), "member_path": str(data / "member"), "wal_dir": self.wal_dir}
+                etcd = replace(builders.etcd_of(facts), program=str(self.history.tools.etcd), **paths)
+                cluster._known.whole[name] = replace(facts, member=replace(facts.member, config=etcd))
+            session = replace(Session.on(cluster), inventory_path=Path("i.yml"))
+            async with session.cleanup:
+                result = await salvage(SalvageRequest(self.root / "out/a.db", named, only_host, directory), session)
+        assert shlex.split(result.next_command) == ["orchestrator", "plan", "-i", "i.yml", "--snapshot", result.path]
+        assert verify_snapshot(Path(result.path), lambda _: None).damages == ()
+        assert open_snapshot(Path(result.path)).database.meta.transaction != UNCONFIRMED_TRANSACTION
+        assert "etcd0" in {member.name for member in result.metadata.snapshot.members}
+        assert sorted(path.name for path in (self.root / "out").iterdir()) == ["a.db", "a.db.json"]
+        return result
+
+    def assert_complete(self, result: SalvageResult) -> None:
+        saved = result.metadata.snapshot
+        assert (saved.revision, saved.hash_kv) == (LAST, self.history.hash_kv), result.lines()
+
+
+@pytest.fixture
+def scene(history: History, sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Scene:
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    shutil.copytree(history.data, tmp_path / "master-1/etcd")
+    return Scene(history, sshd, tmp_path)
+
+
+async def test_database_older_than_the_wal_is_rolled_forward(scene: Scene) -> None:
+    shutil.copy(scene.history.early / "member/snap/db", scene.database)
+    result = await scene.salvage()
+    scene.assert_complete(result)
+    assert (result.base, result.loss.entries) == (f"master-1:{scene.database}", 0)
+
+
+async def test_zeroed_database_is_rebuilt_from_the_wal_and_restores(scene: Scene) -> None:
+    scene.zero_database()
+    result = await scene.salvage()
+    scene.assert_complete(result)
+    member, tools = scene.history.member, scene.history.tools
+    snapshots.restore(Path(result.path), member, scene.root / "restored", "new", tools=tools)
+    with snapshots.running(member, scene.root / "restored", tools=tools):
+        assert snapshots.call(member, "maintenance/hashkv", {})["hash"] == scene.history.hash_kv
+
+
+async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database(scene: Scene) -> None:
+    kept = scene.member().with_name(".kr-run1")
+    scene.member().rename(kept)
+    scene.start_again(80, restored=True)
+    scene.zero_database()
+    with pytest.raises(OrchestratorError, match="nothing salvaged") as raised:
+        await scene.salvage()
+    assert raised.value.next_step and raised.value.next_step.words == ("--from", f"master-1:{kept}")
+    scene.assert_complete(await scene.salvage(source=f"master-1:{kept}"))
+
+
+async def test_loss_is_stated_in_entries_and_time(scene: Scene) -> None:
+    scene.zero_database()
+    scene.damage_wal(0.7)
+    result = await scene.salvage()
+    missing = LAST - result.metadata.snapshot.revision
+    assert 0 < missing == result.loss.entries < LAST - EARLY
+    assert f"{missing} entries" in result.document().may_be_missing and result.loss.until_utc
+
+
+@full
+async def test_intact_member_is_opened_by_etcd_with_its_separate_wal(scene: Scene) -> None:
+    scene.wal_dir = str((scene.member() / "wal").rename(scene.root / "wal"))
+    shutil.copytree(scene.history.early / "member/wal", scene.member() / "wal")
+    (scene.member() / "wal/0000000000000001-0000000000000030.wal").write_bytes(b"stale")
+    result = await scene.salvage()
+    scene.assert_complete(result)
+    assert (result.replay, result.loss.entries) == (None, 0)
+
+
+@full
+async def test_database_of_one_master_continues_with_the_wal_of_another(scene: Scene) -> None:
+    shutil.copytree(scene.history.early, scene.member(2).parent)
+    scene.zero_database()
+    scene.damage_wal(0.1)
+    shutil.copytree(scene.history.data, scene.member(3).parent)
+    (scene.member(3) / "snap/db").unlink()
+    result = await scene.salvage()
+    scene.assert_complete(result)
+    assert result.base.startswith("master-2:")
+
+
+@full
+async def test_backup_continues_with_a_restored_wal_only_if_it_is_of_that_history(scene: Scene) -> None:
+    shutil.rmtree(scene.member())
+    scene.start_again(80, restored=True)
+    scene.zero_database()
+    with pytest.raises(OrchestratorError, match="no remedy is known") as raised:
+        await scene.salvage(scene.history.backup)
+    assert raised.value.next_step is None
+
+
+@full
+async def test_backup_that_is_ahead_of_the_survivor_wins(scene: Scene) -> None:
+    shutil.rmtree(scene.member())
+    shutil.copytree(scene.history.early / "member", scene.member())
+    result = await scene.salvage(scene.history.backup.with_name("last.db"))
+    scene.assert_complete(result)
+    assert result.loss.entries is None
+
+
+@full
+async def test_data_that_was_moved_aside_is_found(scene: Scene) -> None:
+    scene.member().parent.rename(scene.root / "master-1/etcd.bak")
+    scene.assert_complete(await scene.salvage())
+
+
+@full
+async def test_empty_start_does_not_hide_the_data_that_was_moved_aside(scene: Scene) -> None:
+    aside = scene.member().rename(scene.member().with_name("member.old"))
+    scene.start_again(3, restored=False)
+    with pytest.raises(RefusedError, match="started empty") as raised:
+        await scene.salvage()
+    assert raised.value.next_step and raised.value.next_step.words == ("--from", f"master-1:{aside}")
+    scene.assert_complete(await scene.salvage(source=f"master-1:{aside}"))
+
+
+@full
+async def test_longer_history_from_before_a_restore_is_not_taken(scene: Scene) -> None:
+    aside = scene.member().rename(scene.member().with_name("member.old"))
+    scene.start_again(3, restored=True)
+    result = await scene.salvage()
+    assert result.metadata.snapshot.revision == EARLY + 3
+    assert f"--from master-1:{aside}" in result.unused[f"master-1:{aside}/snap/db"]
+
+
+@full
+async def test_database_of_another_cluster_is_not_mixed_with_the_wal(scene: Scene) -> None:
+    (other,) = snapshots.members("other")
+    with snapshots.running(other, scene.root / "other", tools=scene.history.tools):
+        write_keys(other, 58, b"other")
+    shutil.copy(scene.root / "other/member/snap/db", scene.database)
+    scene.assert_complete(await scene.salvage())
