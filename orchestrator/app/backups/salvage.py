@@ -34,6 +34,7 @@ from orchestrator.core.backups.salvage import (
     SalvageCandidate,
     rank_candidates,
     read_candidate,
+    require_one_cluster,
     salvage_values,
     wal_end_query,
 )
@@ -218,10 +219,11 @@ class _Bases:
             run = new_run_id(self.cluster.clock)
             await _salvage_member(self.cluster, facts, candidate, self.spool, name, run, self.request.etcd)
         except SnapshotJobError as error:
-            self.remains.failed[candidate.host] = str(error)
+            self.remains.failed[candidate.host] = str(error).removeprefix("the snapshot failed: ")
             self.cluster.reporter.note(f"{candidate.host}: {error}")
         else:
-            file = ReadableSnapshot(self.spool.part_path(name), f"the database and WAL of {candidate.host}")
+            database = "an empty database" if candidate.starts_empty else "the database"
+            file = ReadableSnapshot(self.spool.part_path(name), f"{database} and the WAL of {candidate.host}")
             base = Base(file, candidate.host, candidate.written_s, candidate.host)
             self.search.offer_replayed_by_etcd(base, candidate.end.index)
 
@@ -275,6 +277,10 @@ class _Bases:
         selector = "" if source.kind is SourceKind.ARCHIVE else str(source)
         later = [other for other in self.remains.wals if other.segments[0].first_index > len(founding)]
         await self.search.try_base(Base(file, source.host, selector=selector), spool, [source, *later])
+        if name in self.search.needs_etcd and source.kind is SourceKind.LIVE:
+            for candidate in self.remains.candidates:
+                if candidate.host == source.host:
+                    await self._try_member(replace(candidate, starts_empty=True))
 
     async def _try_backups(self, backups: SnapshotRequest, *, is_named: bool) -> None:
         """Try the newest backup, and older ones while the last was damaged or of another history."""
@@ -288,8 +294,7 @@ class _Bases:
             except OrchestratorError as error:
                 if is_named and isinstance(error, UsageError):
                     raise
-                if choice.chosen or is_named or not error.message.startswith("no good backup"):
-                    self.search.unused[name] = error.message
+                self.search.unused[name] = error.message
             else:
                 host = location.host if isinstance(location, HostLocation) else ""
                 taken_s = choice.chosen.taken_at_s if choice.chosen else 0
@@ -336,7 +341,9 @@ def _nothing_salvaged_error(
     if newest := max(others, key=lambda other: other.reach.time_s, default=None):
         return OrchestratorError(message, _retry_from(newest.base.selector))
     advice = (
-        "repair the masters that were not read" if unreachable else "no remedy is known with what is on the masters"
+        "repair the masters that were not read"
+        if unreachable
+        else "no other remedy is known with what is on the masters"
     )
     return OrchestratorError(
         f"{message}; {advice}; a backup or a disk snapshot from elsewhere can be named with --snapshot"
@@ -386,7 +393,9 @@ async def _find_remains(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]
     cluster.reporter.note(f"looking for etcd's data on {', '.join(remains.masters) or 'no master'}")
     await asyncio.gather(*(_list_remains(cluster, facts, request, remains) for facts in remains.masters.values()))
     remains.candidates = rank_candidates(sorted(remains.candidates, key=lambda candidate: candidate.host))
-    if any(_is_wanted_wal(source, request) for source in remains.wals) and request.directory:
+    wanted = [source for source in remains.wals if _is_wanted_wal(source, request)]
+    require_one_cluster({source.host: source.owner.cluster_id for source in wanted if source.owner})
+    if wanted and request.directory:
         # The member's own WAL would be read first, and may be of a new cluster with the same ids.
         remains.wals = [wal for wal in remains.wals if wal.kind is not SourceKind.LIVE or _is_wanted_wal(wal, request)]
     paths = (*(database.path for database in remains.databases), *(source.directory for source in remains.wals))

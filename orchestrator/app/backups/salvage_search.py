@@ -73,6 +73,7 @@ class Search:
         wanted_wals: The members' own WALs, or those that the operator has named with `--from`.
         unused: Why each of the other bases was not taken.
         other_histories: The intact states that were not taken because they are of another history.
+        needs_etcd: The bases whose replay has stopped at an entry that only a real etcd can apply.
     """
 
     wal: WalAccess
@@ -81,6 +82,7 @@ class Search:
     best: Salvaged | None = None
     unused: dict[str, str] = field(default_factory=dict)
     other_histories: list[Salvaged] = field(default_factory=list)
+    needs_etcd: set[str] = field(default_factory=set)
 
     @property
     def is_complete(self) -> bool:
@@ -175,7 +177,7 @@ class Search:
                 has_mismatch |= bool(owners) and not any(map(replay.accepts, owners))
                 is_continued = any(source in self.wanted_wals for source in sequence.used)
                 is_wanted = is_continued or (base.is_wanted and not has_mismatch)
-                time_s = _renewal_s(snapshot) or base.written_s
+                time_s = _seconds(snapshot.facts.newest_renewal_utc) or base.written_s
                 reach = Reach(base.file.address, snapshot, replay.base_index, time_s, is_wanted)
                 salvaged, is_foreign = Salvaged(base, base.file.path, reach), has_mismatch and not is_wanted
                 is_behind = (
@@ -186,6 +188,8 @@ class Search:
                 elif sequence.used and not is_foreign:
                     replayed = ReplayedWal(replay, sequence, recorder, sequence.stop_reason)
                     salvaged = await self._write(salvaged, replayed, spool)
+                if replay.has_unknown_entry:
+                    self.needs_etcd.add(reach.base)
                 if sequence.stop_reason and sources and not is_behind:
                     self.wal.reporter.note(f"{reach.base} stops at entry {replay.index}: {sequence.stop_reason}")
                 return salvaged, is_foreign
@@ -204,8 +208,10 @@ class Search:
             return alone
         snapshot, last = _read(written.path), replayed.sequence.used[-1]
         is_at_end = last.end is not None and last.end[1] == position.raft_index
-        time_s = last.written_s if is_at_end else _renewal_s(snapshot) or base.written_s
+        time_s = last.written_s if is_at_end else replay.clock.time_at(position.revision) or base.written_s
         reach = replace(alone.reach, snapshot=snapshot, index=position.raft_index, time_s=time_s)
+        if base.file.spool:  # a temporary copy, as large as the result
+            base.file.path.unlink()
         return Salvaged(base, written.path, reach, written.replay)
 
 
@@ -215,9 +221,8 @@ def _read(path: Path, *, allow_unhashed: bool = False) -> ParsedSnapshot:
     return replace(snapshot, facts=snapshot.facts.model_copy(update=reader.result().cluster_facts))
 
 
-def _renewal_s(snapshot: ParsedSnapshot) -> float:
-    renewed = snapshot.facts.newest_renewal_utc
-    return datetime.fromisoformat(renewed).timestamp() if renewed else 0
+def _seconds(time_utc: str | None) -> float:
+    return datetime.fromisoformat(time_utc).timestamp() if time_utc else 0
 
 
 def _require_one_cluster(one: Reach, other: Reach) -> None:

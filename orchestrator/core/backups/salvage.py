@@ -1,6 +1,6 @@
-"""Choose the etcd member whose data directory is turned into a snapshot (salvaged).
+"""Choose the member whose data an etcd opens first when there is no quorum.
 
-This is needed when there is neither a quorum nor a backup. The best member is the one whose WAL is the most up to date.
+The best member is the one whose WAL is the most up to date.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ class SalvageCandidate:
         end: The position of the last entry in that file.
         written_s: When the data was last written, in seconds since 1970, or 0 if that is unknown.
         sha256: The sha256 of the WAL file as it was read.
+        starts_empty: Whether etcd is to replay the whole WAL onto an empty database, instead of the member's own.
     """
 
     host: str
@@ -41,6 +42,7 @@ class SalvageCandidate:
     end: WalEnd
     written_s: int = 0
     sha256: str = ""
+    starts_empty: bool = False
 
     @property
     def description(self) -> str:
@@ -76,6 +78,18 @@ def read_candidate(facts: HostFacts, stdout: bytes) -> SalvageCandidate:
     return SalvageCandidate(facts.host, wal_file, end, facts.volume.data_written_s, digest.hexdigest())
 
 
+def require_one_cluster(cluster_by_host: Mapping[str, str]) -> None:
+    """Raise RefusedError if the masters' WALs have different cluster ids."""
+    hosts_by_cluster: dict[str, list[str]] = {}
+    for host, cluster_id in sorted(cluster_by_host.items()):
+        hosts_by_cluster.setdefault(cluster_id, []).append(host)
+    if len(hosts_by_cluster) > 1:
+        clusters = "; ".join(
+            f"{', '.join(hosts)}: cluster {cluster_id}" for cluster_id, hosts in hosts_by_cluster.items()
+        )
+        raise RefusedError(f"the masters hold data of different clusters ({clusters}): choose a master with --from")
+
+
 def rank_candidates(candidates: Sequence[SalvageCandidate]) -> tuple[SalvageCandidate, ...]:
     """Sort the candidates as Raft would elect them: by the term of the last entry, then by its index, highest first.
 
@@ -83,15 +97,7 @@ def rank_candidates(candidates: Sequence[SalvageCandidate]) -> tuple[SalvageCand
     Algorithm", 5.4.1). This holds only within one cluster. Raises RefusedError if the masters have data of different
     clusters.
     """
-    hosts_by_cluster: dict[str, list[str]] = {}
-    for candidate in candidates:
-        hosts_by_cluster.setdefault(candidate.end.cluster_id, []).append(candidate.host)
-    if len(hosts_by_cluster) > 1:
-        clusters = "; ".join(
-            f"{', '.join(hosts)}: cluster {cluster_id}" for cluster_id, hosts in hosts_by_cluster.items()
-        )
-        message = f"the masters hold data of different clusters ({clusters}): choose a master with --from"
-        raise RefusedError(message)
+    require_one_cluster({candidate.host: candidate.end.cluster_id for candidate in candidates})
     return tuple(sorted(candidates, key=lambda candidate: (candidate.end.term, candidate.end.index), reverse=True))
 
 
@@ -103,6 +109,7 @@ def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -
         "member": etcd.member_path,
         "wal": etcd.wal_dir,
         "owner": candidate.end.member_id,
+        "empty": "yes" * candidate.starts_empty,
         "log": candidate.wal_file,
         "sha256": candidate.sha256,
         "quota": str(etcd.quota_bytes),

@@ -11,7 +11,7 @@ from itertools import takewhile
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.values import is_host_path
-from orchestrator.core.replay.reading import ForeignWalError, GapError
+from orchestrator.core.replay.reading import ForeignWalError, GapError, UnreplayableEntryError
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import WalSource
 from orchestrator.core.text import to_int
@@ -104,9 +104,11 @@ class SalvageReplay(Replay):
 
     Attributes:
         mismatches: The reasons for which WALs were found to be from another history than the base.
+        has_unknown_entry: Whether the replay has stopped at an entry that only a real etcd can apply.
     """
 
     mismatches: frozenset[str] = frozenset()
+    has_unknown_entry = False
 
     def is_quorum(self, members: Set[str]) -> bool:
         return bool(members)
@@ -114,6 +116,9 @@ class SalvageReplay(Replay):
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
         try:
             super().feed(entry, owner)
+        except UnreplayableEntryError:
+            self.has_unknown_entry = not self.is_contradicted
+            raise
         except ForeignWalError as error:
             if not isinstance(error, GapError):
                 self.mismatches |= {str(error)}

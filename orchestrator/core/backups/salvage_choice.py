@@ -69,6 +69,12 @@ def last_index(sources: Sequence[WalSource]) -> int | None:
     return max(ends)[1] if ends and len(ends) == len(sources) else None
 
 
+def was_abandoned(reach: Reach, wanted_wals: Sequence[WalSource]) -> bool:
+    """Return whether the wanted WALs were written later than a state, but with lower indexes, as after a restore."""
+    end = last_index(wanted_wals)
+    return end is not None and end <= reach.index and any(source.written_s > reach.time_s for source in wanted_wals)
+
+
 class SalvageLoss(Frozen):
     """The writes that a salvaged snapshot lacks. A master that was not read may have further ones.
 
@@ -76,7 +82,7 @@ class SalvageLoss(Frozen):
         entries: The number of later Raft entries that the WALs show; null if no WAL shows where the history ends.
         after_index: The last Raft entry in the snapshot.
         from_utc: About when that entry was written; null if that is unknown.
-        until_utc: When a WAL was last written; null if there is no WAL.
+        until_utc: When a WAL was last written; null if no WAL is as new as the snapshot.
         description: The same in words.
     """
 
@@ -91,6 +97,8 @@ def measure_loss(reach: Reach, wals: Sequence[WalSource]) -> SalvageLoss:
     """Compare a state with the WALs of its history. Only a member's own WAL shows that nothing came later."""
     end, until_s = last_index(wals), max((source.written_s for source in wals), default=0)
     entries = end - reach.index if end is not None and end >= reach.index else None
+    if end is not None and end < reach.index:  # these WALs are outdated
+        until_s = 0
     from_utc = format_utc(reach.time_s) if reach.time_s else None
     until_utc = format_utc(until_s) if until_s else None
     if not any(source.kind is SourceKind.LIVE for source in wals) and entries == 0:
@@ -112,7 +120,7 @@ def _describe_entries(index: int, count: int | None) -> str:
 
 def _describe_period(from_s: float, until_s: float) -> str:
     if 0 < from_s <= until_s:
-        return f"about {format_duration(until_s - from_s)}, from {format_utc(from_s)} to {format_utc(until_s)}"
+        return f"up to {format_duration(until_s - from_s)}, from {format_utc(from_s)} to {format_utc(until_s)}"
     if from_s:
         return f"the snapshot is of about {format_utc(from_s)}"
     return f"the last write was at {format_utc(until_s)}" if until_s else "the time is unknown"

@@ -1,10 +1,11 @@
 # Builds a snapshot from the data of a member that is not serving. A temporary etcd opens a copy of the data as a
 # single-member cluster, which replays the WAL. The original data is only read.
-# values: program name member [wal] owner log sha256 offset [record] seconds quota
+# values: program name member [wal] owner [empty] log sha256 offset [record] seconds quota
 #   program         an etcd binary of the version that wrote the data
 #   name            the member's name, which etcd writes into the data
 #   wal             the separate WAL directory, if any
 #   owner           the id of the member that wrote the WAL
+#   empty           not empty to start without a database, for a WAL that begins with an empty cluster
 #   log             the name of the last WAL file
 #   sha256          the hash that this file had when `offset` and `record` were computed
 #   offset          where the valid records in LOG end; any bytes after that are a partly written record
@@ -24,7 +25,9 @@ enter_work_directory "$STATE/$RUN/salvage"
 if [ -z "$wal" ] && [ -L "$member/wal" ]; then wal=$(readlink -f "$member/wal"); fi
 before=$(list_old "$member" "$wal") || { echo "cannot list $member"; exit 1; }
 mkdir -p member/wal || exit 1
-cp -RL --preserve=mode,timestamps --reflink=auto "$member/snap" member/snap || exit 1
+if [ -z "$empty" ]; then
+    cp -RL --preserve=mode,timestamps --reflink=auto "$member/snap" member/snap || exit 1
+fi
 # With a separate WAL directory, $member/wal is a leftover that etcd does not read.
 wal_files "${wal:-$member/wal}" | while IFS= read -r file; do
     cp --reflink=auto "${wal:-$member/wal}/$file" "member/wal/$file" || exit 1
@@ -32,7 +35,7 @@ done || exit 1
 [ "$before" = "$(list_old "$member" "$wal")" ] || { echo "$member changed while it was copied: an etcd writes to it"; exit 1; }
 
 # etcd would apply the WAL to any database, even to another cluster's or to an empty one.
-if ! grep -qsF "$owner" member/snap/db; then
+if [ -z "$empty" ] && ! grep -qsF "$owner" member/snap/db; then
     echo "$member/snap/db is missing, damaged or of another cluster: it does not name the WAL's member $owner"
     exit 1
 fi

@@ -11,11 +11,13 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
 from orchestrator.app.backups.salvage import SalvageRequest, salvage
 from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.backups.catalog import describe_backup
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.errors import OrchestratorError, RefusedError
@@ -123,11 +125,12 @@ class Scene:
             session = replace(Session.on(cluster), inventory_path=Path("i.yml"))
             async with session.cleanup:
                 result = await salvage(SalvageRequest(self.root / "out/a.db", named, only_host, directory), session)
+        print(*result.lines(), sep="\n")  # TEMP
         assert shlex.split(result.next_command) == ["orchestrator", "plan", "-i", "i.yml", "--snapshot", result.path]
         assert verify_snapshot(Path(result.path), lambda _: None).damages == ()
         assert open_snapshot(Path(result.path)).database.meta.transaction != UNCONFIRMED_TRANSACTION
         assert "etcd0" in {member.name for member in result.metadata.snapshot.members}
-        assert sorted(path.name for path in (self.root / "out").iterdir()) == ["a.db", "a.db.json"]
+        assert sorted(path.name for path in (self.root / "out").iterdir()) == ["a.db", "a.json"]
         return result
 
     def assert_complete(self, result: SalvageResult) -> None:
@@ -159,6 +162,7 @@ async def test_zeroed_database_is_rebuilt_from_the_wal_and_restores(scene: Scene
         assert snapshots.call(member, "maintenance/hashkv", {})["hash"] == scene.history.hash_kv
 
 
+@full
 async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database(scene: Scene) -> None:
     kept = scene.member().with_name(".kr-run1")
     scene.member().rename(kept)
@@ -170,6 +174,7 @@ async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database
     scene.assert_complete(await scene.salvage(source=f"master-1:{kept}"))
 
 
+@full
 async def test_loss_is_stated_in_entries_and_time(scene: Scene) -> None:
     scene.zero_database()
     scene.damage_wal(0.7)
@@ -202,11 +207,11 @@ async def test_database_of_one_master_continues_with_the_wal_of_another(scene: S
 
 
 @full
-async def test_backup_continues_with_a_restored_wal_only_if_it_is_of_that_history(scene: Scene) -> None:
+async def test_backup_from_before_a_restore_is_no_remedy(scene: Scene) -> None:
     shutil.rmtree(scene.member())
     scene.start_again(80, restored=True)
     scene.zero_database()
-    with pytest.raises(OrchestratorError, match="no remedy is known") as raised:
+    with pytest.raises(OrchestratorError, match="no other remedy is known") as raised:
         await scene.salvage(scene.history.backup)
     assert raised.value.next_step is None
 
@@ -252,3 +257,32 @@ async def test_database_of_another_cluster_is_not_mixed_with_the_wal(scene: Scen
         write_keys(other, 58, b"other")
     shutil.copy(scene.root / "other/member/snap/db", scene.database)
     scene.assert_complete(await scene.salvage())
+
+
+@full
+async def test_damaged_backup_gives_way_to_an_older_one(scene: Scene) -> None:
+    backups, scratch = scene.root / "backups", scene.root / "scratch.db"
+    for day, source in ((1, scene.history.backup), (2, scene.history.backup.with_name("last.db"))):
+        facts = open_snapshot(Path(shutil.copy(source, scratch))).facts
+        metadata = describe_backup("contract", f"2024-01-0{day}T00:00:00Z", builders.masters()["master-1"], facts)
+        await BackupDirectory(backups).store(f"day-{day}", scratch, metadata, lambda _: None)
+    (backups / "day-2.db").write_bytes(bytes(facts.size_bytes))
+    scene.zero_database()
+    scene.damage_wal(0.9)
+    (wal,) = (scene.member() / "wal").iterdir()
+    wal.rename(wal.with_name("0000000000000001-0000000000000002.wal"))  # as if the first segment were purged
+    result = await scene.salvage(backups)
+    assert result.base == str(backups / "day-1.db")
+    assert EARLY < result.metadata.snapshot.revision == LAST - (result.loss.entries or 0)
+
+
+@full
+async def test_etcd_rebuilds_what_the_replay_does_not_know(scene: Scene) -> None:
+    data, member = scene.member().parent, scene.history.member
+    with snapshots.running(member, data, tools=scene.history.tools):
+        snapshots.call(member, "auth/user/add", {"name": "someone", "password": "made up"})
+        write_keys(member, 2, b"last")
+    trim_wal(data)
+    scene.zero_database()
+    result = await scene.salvage()
+    assert (result.metadata.snapshot.revision, result.loss.entries) == (LAST + 2, 0)
