@@ -136,9 +136,9 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
     try:
         await _Bases(request, session, cluster, remains, search, directory.spool).try_all()
         if (best := search.best) is None:
-            raise _nothing_salvaged_error(search, remains.failed, observation.reasons)
+            raise _nothing_salvaged_error(search, remains, request, observation)
         if not request.directory:
-            await _refuse_if_started_empty(search, best)
+            await _refuse_if_started_empty(search, best, request, observation)
         part = best.path
         if part.parent != directory.spool.path:  # it may be the operator's own file
             part = directory.spool.part_path(request.path.stem)
@@ -163,7 +163,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         search.measure_loss(),
         best.replay,
         search.unused,
-        session.shell_line(_suggest_plan(request.path, snapshot, observation)),
+        session.shell_line(_suggest_plan(str(request.path), snapshot, observation)),
     )
 
 
@@ -188,11 +188,15 @@ class _Bases:
         for database in filter(self._is_wanted, databases):
             await self._try_database(database)
         # This precedes the old databases, because it is certain to be of the WAL's history.
-        for source in in_order_of_preference(remains.wals):
+        for source in in_order_of_preference(search.wanted_wals):
             await self._try_empty_database(source)
         for database in databases:
             if not self._is_wanted(database):
                 await self._try_database(database)
+        if not search.is_complete and not await _follows_a_restore(search):
+            for source in in_order_of_preference(remains.wals):
+                if source not in search.wanted_wals and not source.kept_by:
+                    await self._try_empty_database(source)
         for candidate in remains.candidates[1:]:
             is_ahead = (
                 not (search.best and search.best.reach.is_wanted) or candidate.end.index > search.best.reach.index
@@ -201,9 +205,10 @@ class _Bases:
                 await self._try_member(candidate)
         if self.request.backup:
             await self._try_backups(self.request.backup, is_named=True)
-        # Only a majority of the WALs is certain to have every write, including those in the backups.
+        # Only a majority of the WALs is certain to have every write, and only if no empty cluster has started.
         has_majority = len(remains.candidates) > len(self.cluster.inventory.masters) // 2
-        is_restricted = has_majority or bool(self.request.only_host)
+        may_be_new = any(source.segments[0].first_index <= 1 for source in search.wanted_wals)
+        is_restricted = (has_majority and not may_be_new) or bool(self.request.only_host)
         if remains.masters and not (search.is_complete and is_restricted):
             await self._try_backups(SnapshotRequest(LatestScheduled(), self.request.identity), is_named=False)
 
@@ -231,6 +236,8 @@ class _Bases:
         """Rule out what needs no download: a database is never ahead of its own intact WAL."""
         if not (self.search.is_complete and self.search.best):
             return True
+        if self.request.directory:
+            return False
         if self.remains.is_own(database):
             return all(candidate.host != database.host for candidate in self.remains.candidates)
         own_wal = database.own_wal(self.remains.wals)
@@ -263,8 +270,7 @@ class _Bases:
 
     async def _try_empty_database(self, source: WalSource) -> None:
         """Continue only with WALs that begin later: a restored cluster's WAL can begin with the same entries."""
-        is_replaced = bool(source.kept_by) and source not in self.search.wanted_wals
-        if self.search.is_complete or is_replaced or not (founding := await _read_founding(self.search, source)):
+        if self.search.is_complete or not (founding := await _read_founding(self.search, source)):
             return
         spool, name = self.session.new_spool(), f"an empty database, where {source} begins"
         try:
@@ -298,7 +304,7 @@ class _Bases:
             else:
                 host = location.host if isinstance(location, HostLocation) else ""
                 taken_s = choice.chosen.taken_at_s if choice.chosen else 0
-                base = Base(file, host, taken_s, allow_unhashed=self.request.allow_unhashed)
+                base = Base(file, host, taken_s, is_backup=True, allow_unhashed=self.request.allow_unhashed)
                 if await self.search.try_base(base, spool):
                     return
             choice.rule_out_chosen()
@@ -313,50 +319,73 @@ async def _read_founding(search: Search, source: WalSource) -> Sequence[RaftEntr
     return ()
 
 
-async def _refuse_if_started_empty(search: Search, best: Salvaged) -> None:
-    """Raise RefusedError if the members' data is that of a new cluster, and more data was moved aside for it."""
-    revision = best.reach.snapshot.facts.revision
-    others = [other for other in search.other_histories if other.base.selector and not other.base.is_replaced]
-    old = max(others, key=lambda other: other.reach.snapshot.facts.revision, default=None)
-    own_wal = next((source for source in search.wanted_wals if source.kind is SourceKind.LIVE), None)
-    if old and old.reach.snapshot.facts.revision > revision and own_wal and await _read_founding(search, own_wal):
+async def _follows_a_restore(search: Search) -> bool:
+    """Return whether a wanted WAL has its first segment, and does not begin with an empty cluster."""
+    whole = [source for source in search.wanted_wals if source.segments[0].first_index <= 1]
+    return bool(whole) and not await _read_founding(search, in_order_of_preference(whole)[0])
+
+
+async def _refuse_if_started_empty(
+    search: Search, best: Salvaged, request: SalvageRequest, observation: Observation
+) -> None:
+    """Raise RefusedError if the members' data is that of a new cluster, and there is more data from before it."""
+    others = [other for other in _other_choices(search, observation) if not other.base.is_replaced]
+    old = max(others, key=lambda other: other.revision, default=None)
+    own_wal = next(iter(in_order_of_preference(search.wanted_wals)), None)
+    if old and old.revision > best.revision and own_wal and await _read_founding(search, own_wal):
         raise RefusedError(
-            f"the members' data is of a cluster that started empty, and has revision {revision}; "
-            f"{old.base.selector} has other data, up to revision {old.reach.snapshot.facts.revision}; "
+            f"the members' data is of a cluster that started empty, and has revision {best.revision}; "
+            f"{old.base.selector or old.reach.base} has other data, up to revision {old.revision}; "
             f"for the former, use --from {own_wal}",
-            _retry_from(old.base.selector),
+            _suggest_other(old, request, observation),
         )
 
 
-def _retry_from(selector: str) -> NextStep:
-    return NextStep(("--from", selector), "again", replaced_option="--from")
+def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:
+    """Return the states of other histories that a command can take, and that `plan` accepts for these masters."""
+    configs = [facts.member.config for facts in observation.facts_by_host.values() if facts.member.config]
+    names = {name for etcd in configs for name in (etcd.member, *etcd.initial_cluster)}
+    return [
+        other
+        for other in search.other_histories
+        if (other.base.selector or other.base.is_backup)
+        and any(member.name in names for member in other.reach.snapshot.facts.members)
+    ]
+
+
+def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observation) -> NextStep:
+    if other.base.selector:
+        return NextStep(("--from", other.base.selector), "again", replaced_option="--from")
+    plan = _suggest_plan(other.reach.base, other.reach.snapshot.facts, observation)
+    identity = ("--identity", str(request.identity)) if request.identity else ()
+    unhashed = ("--override", "unhashed") if request.allow_unhashed else ()
+    return replace(plan, words=(*plan.words, *identity, *unhashed))
 
 
 def _nothing_salvaged_error(
-    search: Search, failed: Mapping[str, str], unreachable: Mapping[str, str]
+    search: Search, remains: _Remains, request: SalvageRequest, observation: Observation
 ) -> OrchestratorError:
-    reasons = "; ".join(f"{name}: {reason}" for name, reason in {**failed, **search.unused, **unreachable}.items())
-    message = f"nothing salvaged: {printable(reasons) or 'no database and no WAL was found'}"
-    others = [other for other in search.other_histories if other.base.selector]
+    reasons = {**remains.failed, **search.unused, **observation.reasons}
+    text = "; ".join(f"{name}: {reason}" for name, reason in reasons.items())
+    message = f"nothing salvaged: {printable(text) or 'no database and no WAL was found'}"
+    tried = f"{request.only_host}:{request.directory}"
+    others = [other for other in _other_choices(search, observation) if other.base.selector != tried]
     if newest := max(others, key=lambda other: other.reach.time_s, default=None):
-        return OrchestratorError(message, _retry_from(newest.base.selector))
-    advice = (
-        "repair the masters that were not read"
-        if unreachable
-        else "no other remedy is known with what is on the masters"
-    )
+        return OrchestratorError(message, _suggest_other(newest, request, observation))
+    if observation.reasons or request.only_host:
+        return OrchestratorError(f"{message}; the masters that were not read may have usable data")
     return OrchestratorError(
-        f"{message}; {advice}; a backup or a disk snapshot from elsewhere can be named with --snapshot"
+        f"{message}; no other remedy is known, unless you have a copy to name with --snapshot or --from HOST:DIR"
     )
 
 
-def _suggest_plan(path: Path, snapshot: SnapshotFacts, observation: Observation) -> NextStep:
+def _suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observation) -> NextStep:
     """Return the `plan` command, with the options without which it would be refused."""
     options = [word for host in observation.reasons for word in ("--without", host)]
     live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
     if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
         options += ("--override", "other-cluster")
-    return suggest_command("plan", "--snapshot", str(path), *options)
+    return suggest_command("plan", "--snapshot", address, *options)
 
 
 async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observation:

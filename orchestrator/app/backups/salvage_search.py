@@ -22,6 +22,7 @@ from orchestrator.core.backups.salvage_choice import (
     is_same_history,
     last_index,
     measure_loss,
+    was_abandoned,
 )
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.replay.point import AtEnd, AtRevision
@@ -52,6 +53,7 @@ class Base:
     selector: str = ""
     is_wanted: bool = False
     is_replaced: bool = False
+    is_backup: bool = False
     allow_unhashed: bool = False
 
 
@@ -63,6 +65,10 @@ class Salvaged:
     path: Path
     reach: Reach
     replay: ReplayFacts | None = None
+
+    @property
+    def revision(self) -> int:
+        return self.reach.snapshot.facts.revision
 
 
 @dataclass(slots=True)
@@ -128,7 +134,8 @@ class Search:
     def offer(self, new: Salvaged) -> bool:
         """Keep the better of this state and the best so far. Return False if it is of another history and loses."""
         old = self.best
-        if old is None and (new.reach.is_wanted or not new.base.is_replaced):
+        may_lead = new.reach.is_wanted or not (new.base.is_replaced or was_abandoned(new.reach, self.wanted_wals))
+        if old is None and may_lead:
             self.best = new
             return True
         if old and new.reach.is_wanted and old.reach.is_wanted:
@@ -139,7 +146,7 @@ class Search:
             self.best = replace(winner, reach=replace(winner.reach, is_wanted=is_wanted))
             self.unused.setdefault(loser.reach.base, f"it gets no further than entry {loser.reach.index}")
             return True
-        if old and is_better(new.reach, old.reach) and (new.reach.is_wanted or not new.base.is_replaced):
+        if old and is_better(new.reach, old.reach) and may_lead:
             self.best = new
             self._set_aside(old)
             return True
@@ -151,7 +158,7 @@ class Search:
         advice = f"; `--from {salvaged.base.selector}` takes it" if salvaged.base.selector else ""
         self.unused[salvaged.reach.base] = (
             f"it is of another cluster, or from before or after a restore or an empty start "
-            f"(revision {salvaged.reach.snapshot.facts.revision}){advice}"
+            f"(revision {salvaged.revision}){advice}"
         )
 
     async def _roll_forward(

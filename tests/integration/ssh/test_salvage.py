@@ -110,7 +110,7 @@ class Scene:
         trim_wal(data)
         (data / "member").rename(self.member())
 
-    async def salvage(self, backup: Path | None = None, source: str = "") -> SalvageResult:
+    async def salvage(self, backup: Path | str | None = None, source: str = "") -> SalvageResult:
         """Salvage, and check the suggested snapshot as `plan` does."""
         names = sorted(path.name for path in self.root.glob("master-*"))
         hosts = [host(self.sshd, state=self.root / name / "state", name=name, node=name) for name in names]
@@ -125,7 +125,6 @@ class Scene:
             session = replace(Session.on(cluster), inventory_path=Path("i.yml"))
             async with session.cleanup:
                 result = await salvage(SalvageRequest(self.root / "out/a.db", named, only_host, directory), session)
-        print(*result.lines(), sep="\n")  # TEMP
         assert shlex.split(result.next_command) == ["orchestrator", "plan", "-i", "i.yml", "--snapshot", result.path]
         assert verify_snapshot(Path(result.path), lambda _: None).damages == ()
         assert open_snapshot(Path(result.path)).database.meta.transaction != UNCONFIRMED_TRANSACTION
@@ -159,14 +158,18 @@ async def test_zeroed_database_is_rebuilt_from_the_wal_and_restores(scene: Scene
     member, tools = scene.history.member, scene.history.tools
     snapshots.restore(Path(result.path), member, scene.root / "restored", "new", tools=tools)
     with snapshots.running(member, scene.root / "restored", tools=tools):
-        assert snapshots.call(member, "maintenance/hashkv", {})["hash"] == scene.history.hash_kv
+        served = snapshots.save(member, scene.root / "served.db", tools)
+    assert open_snapshot(served).facts.hash_kv == scene.history.hash_kv
 
 
 @full
-async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database(scene: Scene) -> None:
-    kept = scene.member().with_name(".kr-run1")
+@pytest.mark.parametrize(("name", "writes"), [(".kr-run1", 80), ("member.old", 80), ("member.old", 3)])
+async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database(
+    scene: Scene, name: str, writes: int
+) -> None:
+    kept = scene.member().with_name(name)
     scene.member().rename(kept)
-    scene.start_again(80, restored=True)
+    scene.start_again(writes, restored=True)
     scene.zero_database()
     with pytest.raises(OrchestratorError, match="nothing salvaged") as raised:
         await scene.salvage()
@@ -207,12 +210,20 @@ async def test_database_of_one_master_continues_with_the_wal_of_another(scene: S
 
 
 @full
-async def test_backup_from_before_a_restore_is_no_remedy(scene: Scene) -> None:
+async def test_backup_from_before_a_restore_is_only_suggested(scene: Scene) -> None:
     shutil.rmtree(scene.member())
     scene.start_again(80, restored=True)
     scene.zero_database()
-    with pytest.raises(OrchestratorError, match="no other remedy is known") as raised:
+    with pytest.raises(OrchestratorError, match="nothing salvaged") as raised:
         await scene.salvage(scene.history.backup)
+    assert raised.value.next_step and raised.value.next_step.words == ("plan", "--snapshot", str(scene.history.backup))
+
+
+async def test_no_command_is_suggested_if_no_remedy_is_known(scene: Scene) -> None:
+    scene.zero_database()
+    scene.damage_wal(0)
+    with pytest.raises(OrchestratorError, match="no other remedy is known") as raised:
+        await scene.salvage()
     assert raised.value.next_step is None
 
 
@@ -265,14 +276,14 @@ async def test_damaged_backup_gives_way_to_an_older_one(scene: Scene) -> None:
     for day, source in ((1, scene.history.backup), (2, scene.history.backup.with_name("last.db"))):
         facts = open_snapshot(Path(shutil.copy(source, scratch))).facts
         metadata = describe_backup("contract", f"2024-01-0{day}T00:00:00Z", builders.masters()["master-1"], facts)
-        await BackupDirectory(backups).store(f"day-{day}", scratch, metadata, lambda _: None)
-    (backups / "day-2.db").write_bytes(bytes(facts.size_bytes))
+        await BackupDirectory(backups).store(f"contract-2024010{day}T000000Z", scratch, metadata, lambda _: None)
+    (backups / "contract-20240102T000000Z.db").write_bytes(bytes(facts.size_bytes))
     scene.zero_database()
     scene.damage_wal(0.9)
     (wal,) = (scene.member() / "wal").iterdir()
     wal.rename(wal.with_name("0000000000000001-0000000000000002.wal"))  # as if the first segment were purged
-    result = await scene.salvage(backups)
-    assert result.base == str(backups / "day-1.db")
+    result = await scene.salvage(f"{backups}/")
+    assert result.base == str(backups / "contract-20240101T000000Z.db")
     assert EARLY < result.metadata.snapshot.revision == LAST - (result.loss.entries or 0)
 
 
