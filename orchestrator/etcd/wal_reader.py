@@ -184,7 +184,7 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
                     break
                 position = entry.term, entry.raft_index
             previous_crc, end = crc, following
-        if position and not wal.has_data_after_tear(view[end:data_end], ()):
+        if position and _is_torn(view[end:]):
             return position
         false_starts += bool(position)
         start = max(end, start + FRAME_BYTES)

@@ -448,8 +448,9 @@ async def _list_remains(cluster: Cluster, facts: HostFacts, request: SalvageRequ
         own = await _read_wal_end(cluster, facts)
         if isinstance(own, SalvageCandidate):
             remains.candidates += (own,)
+            # The listing finds no end in a new segment, but finds entries after damage that passes for a torn write.
             end = own.end.term, own.end.index
-            wals = [replace(source, end=end) if source.kind is SourceKind.LIVE else source for source in wals]
+            wals = [replace(wal, end=max(end, wal.end or end)) if wal.kind is SourceKind.LIVE else wal for wal in wals]
         else:
             remains.failed[host] = str(own)
     if output.exit_code != 0:
