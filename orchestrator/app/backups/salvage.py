@@ -56,7 +56,7 @@ from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.core.text import printable
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_command
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import RaftEntry
@@ -355,7 +355,7 @@ def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:
 
 def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observation) -> NextStep:
     if other.base.selector:
-        return NextStep(("--from", other.base.selector), "again", replaced_option="--from")
+        return suggest_retry("--from", other.base.selector)
     plan = _suggest_plan(other.reach.base, other.reach.snapshot.facts, observation)
     identity = ("--identity", str(request.identity)) if request.identity else ()
     unhashed = ("--override", "unhashed") if request.allow_unhashed else ()

@@ -51,7 +51,8 @@ class StoredDatabase:
 
 def parse_databases(host: str, text: str) -> list[StoredDatabase]:
     """Parse the databases in the output of `observe/remains.sh`."""
-    lines = dict.fromkeys(parse_facts(text).get("databases", "").splitlines())
+    facts = parse_facts(text)
+    lines = dict.fromkeys(facts.get("databases", "").splitlines())
     fields = (line.partition(" ") for line in lines)
     databases = [StoredDatabase(host, path, to_int(written_s)) for written_s, _, path in fields if is_host_path(path)]
     return databases[:_MAX_DATABASES]
