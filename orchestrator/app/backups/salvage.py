@@ -38,19 +38,19 @@ from orchestrator.core.backups.salvage import (
     salvage_values,
     wal_end_query,
 )
-from orchestrator.core.backups.salvage_bases import (
-    StoredDatabase,
-    empty_database,
-    founding_entries,
-    is_within,
-    parse_databases,
-)
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.call import Script
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtEnd
+from orchestrator.core.replay.salvage_bases import (
+    StoredDatabase,
+    empty_database,
+    founding_entries,
+    is_within,
+    parse_databases,
+)
 from orchestrator.core.replay.sources import SourceKind, WalSource, in_order_of_preference, parse_wal_listing
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult

@@ -14,8 +14,10 @@ from orchestrator.app.replay.real_etcd import find_real_etcd
 from orchestrator.app.replay.snapshot import Confirmation, ReplayedWal, ReplayRequest, write_replayed
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.core.backups.salvage_bases import SalvageReplay
-from orchestrator.core.backups.salvage_choice import (
+from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.replay.point import AtEnd, AtRevision
+from orchestrator.core.replay.salvage_bases import SalvageReplay
+from orchestrator.core.replay.salvage_choice import (
     Reach,
     SalvageLoss,
     is_better,
@@ -24,8 +26,6 @@ from orchestrator.core.backups.salvage_choice import (
     measure_loss,
     was_abandoned,
 )
-from orchestrator.core.model.replay import ReplayFacts
-from orchestrator.core.replay.point import AtEnd, AtRevision
 from orchestrator.core.replay.sources import SourceKind, WalSource
 from orchestrator.core.replay.state import locate
 from orchestrator.errors import OrchestratorError, RefusedError

@@ -7,10 +7,10 @@ from typing import Literal
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
-from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 

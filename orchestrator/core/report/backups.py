@@ -10,11 +10,11 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.salvage import SalvageCandidate
-from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus, status_lines
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.report.backup_documents import (
     BackupDocument,
     BackupListDocument,

@@ -16,7 +16,6 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
 from orchestrator.core.backups.salvage import SalvageCandidate
-from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
@@ -32,6 +31,7 @@ from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.changes import ChangeVerb, ObjectChange
 from orchestrator.core.replay.inference import InferredLog
+from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.replay.timeline import RevisionClock
 from orchestrator.core.report.backups import (
     BackupList,

@@ -54,6 +54,7 @@ RETRIED_COMMANDS = {
     "--take-over": ("restore -i prod.yml --snapshot backup.db", "plan -i prod.yml --snapshot backup.db"),
     "": ("restore -i prod.yml --snapshot backup.db",),
     "--at": ("restore -i prod.yml --snapshot backup.db --wal wal", "snapshot ls backup.db --wal wal"),
+    "--from": ("salvage -i prod.yml --to salvaged.db",),
     "--scheduler": ("fleet verify fleet.yml --scheduler tcp://10.0.0.5:8786",),
 }
 """The commands to retry, by the first added option. Other options are tried with `restore` and `apply`."""

@@ -18,8 +18,8 @@ from orchestrator.app.backups.take import back_up
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.catalog import describe_backup
-from orchestrator.core.backups.salvage_choice import SalvageLoss
 from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
