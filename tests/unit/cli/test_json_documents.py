@@ -31,6 +31,7 @@ from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.changes import ChangeVerb, ObjectChange
 from orchestrator.core.replay.inference import InferredLog
+from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.replay.timeline import RevisionClock
 from orchestrator.core.report.backups import (
     BackupList,
@@ -163,6 +164,8 @@ SAMPLES: dict[str, BaseModel] = {
         (SalvageCandidate("master-1", "0.wal", WalEnd(term=2, index=7)),),
         {},
         {"master-2": "timed out"},
+        "the database and WAL of master-1",
+        SalvageLoss(entries=0, after_index=7, from_utc=None, until_utc=None, description="nothing"),
     ).document(),
     "saved-plan": PLAN,
     "schedule": ScheduleChange(("master-1: + a line",)).document(),
