@@ -385,6 +385,8 @@ def _suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observatio
     live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
     if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
         options += ("--override", "other-cluster")
+    if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
+        options += ("--override", "quorum-healthy")
     return suggest_command("plan", "--snapshot", address, *options)
 
 

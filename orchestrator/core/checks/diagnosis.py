@@ -202,15 +202,12 @@ def _diagnose_loss(case: _Case, loss: DataLoss) -> Diagnosis:
     if loss.unmounted:
         sentence = f"{state} No restore is needed: {finding.remedy}."
         diagnosis = Diagnosis(sentence, case.run_on(finding.host, "lsblk -f"))
+    elif loss.moved_to:  # unlike a backup or the database alone, this keeps the writes that only the old WAL has
+        salvage = suggest_command("salvage", "--from", loss.moved_to, "--to", "salvaged.db")
+        diagnosis = Diagnosis(f"{state} Salvage that data, and restore it.", salvage)
     elif snapshot := case.selection.snapshot or loss.snapshot:
-        is_database = loss.is_database and snapshot == loss.snapshot
-        overrides = ("quorum-healthy", "other-cluster", *(("unhashed",) if is_database else ()))
-        if is_database and case.masters[finding.host].member.other_source:  # an agent needs a snapshot's sha256
-            options = (*case.selection.options, "--strategy", "manual")
-            case = replace(case, selection=replace(case.selection, options=options))
-        advice = "Restore that data." if is_database else "Restore a backup."
-        advice = "Restore a backup up to the moment before." if loss.at else advice
-        diagnosis = _restore(case, f"{state} {advice}", "restore", snapshot, loss.at, *overrides)
+        advice = "Restore a backup up to the moment before." if loss.at else "Restore a backup."
+        diagnosis = _restore(case, f"{state} {advice}", "restore", snapshot, loss.at, "quorum-healthy", "other-cluster")
     else:
         advice = f"No earlier backup was found here or on the masters: name one, for `restore --at {loss.at}`."
         diagnosis = Diagnosis(f"{state} {advice}", suggest_command("changes", "--deleted"))

@@ -30,14 +30,14 @@ class DataLoss:
     Attributes:
         snapshot: The value of `--snapshot` that has the data; empty if none was found.
         at: The value of `--at` for the last moment before a deletion; empty if the data was not deleted through etcd.
-        is_database: Whether ``snapshot`` is a member's database, which has no sha256.
+        moved_to: The value of `salvage --from` for data that was moved aside.
         unmounted: The disk that probably has the data, on the host of ``finding``.
     """
 
     finding: Finding
     snapshot: str = ""
     at: str = ""
-    is_database: bool = False
+    moved_to: str = ""
     unmounted: str = ""
 
 
@@ -97,12 +97,8 @@ def _moved_data(traces: Mapping[str, EarlierData], age: str) -> DataLoss | None:
         f"{age}: etcd has started empty, and the old data is in {earlier.directory}, last written at "
         f"{format_utc(earlier.written_s)}"
     )
-    remedy = (
-        "restore its database; or, to keep the writes that only its WAL has, stop etcd and the API server, and put "
-        "that directory in the place of the new one"
-    )
-    snapshot = f"{host}:{earlier.directory}/snap/db"
-    return DataLoss(warn("cluster-replaced", host, what, remedy), snapshot, is_database=True)
+    remedy = "salvage that data, and restore it"
+    return DataLoss(warn("cluster-replaced", host, what, remedy), moved_to=f"{host}:{earlier.directory}")
 
 
 def _backup_before(clues: Clues, live: LiveMember, deleted_at: int = 0) -> str:

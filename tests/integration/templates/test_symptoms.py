@@ -86,7 +86,7 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
     host.member.rename(aside)
     with snapshots.running(member, host.member.parent):
         fill(member, "new-uid")
-        assert diagnosis(host, member).command.words[:3] == ("restore", "--snapshot", f"master-1:{aside}/snap/db")
+        assert diagnosis(host, member).command.words[:3] == ("salvage", "--from", f"master-1:{aside}")
 
     subprocess.run(["rm", "-r", host.member], check=True)
     facts = master(host, members_on_disk=(), data_entries=())

@@ -145,7 +145,7 @@ def test_cluster_that_started_empty_gets_its_old_data_back():
     earlier = EarlierData(created_s=NOW_S - 250, directory="/var/lib/etcd/member.bak", written_s=NOW_S - 300)
     sentence, command, findings = diagnosis(new_cluster(), earlier={"master-1": earlier})
     assert "only 4m old" in sentence
-    assert "--snapshot master-1:/var/lib/etcd/member.bak/snap/db" in command
+    assert "--from master-1:/var/lib/etcd/member.bak --to" in command
     assert findings[0].name == "cluster-replaced"
 
 
