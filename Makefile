@@ -51,9 +51,9 @@ $(PUBLISH_READY): $(VENV_READY)
 
 # --- Without root ---
 
-.PHONY: check test lint types unit shellcheck sim integration programs
+.PHONY: check test lint types unit unit-first unit-second shellcheck sim integration programs
 check: $(VENV_READY)
-	@$(MAKE) --no-print-directory --jobs=2 lint types unit
+	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target unit lint types
 
 # The integration tests spend much of their time waiting, while the simulator and shellcheck are CPU-bound.
 test: check
@@ -67,8 +67,15 @@ lint: $(VENV_READY)
 types: $(VENV_READY)
 	.venv/bin/mypy
 
-unit: $(VENV_READY)
-	$(PYTEST) -n 2 --dist worksteal tests/unit
+# Two halves are faster than xdist, whose workers each collect all tests and report every one.
+FIRST_HALF := $(addprefix tests/unit/core/,backups hosts inventory objects plans replay report)
+unit: unit-first unit-second
+
+unit-first: $(VENV_READY)
+	$(PYTEST) $(FIRST_HALF)
+
+unit-second: $(VENV_READY)
+	$(PYTEST) $(addprefix --ignore=,$(FIRST_HALF)) tests/unit
 
 shellcheck: programs
 	.venv/bin/python -m tools.shellcheck

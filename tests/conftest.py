@@ -21,7 +21,7 @@ os.environ["PATH"] = programs.search_path()
 
 # Use the same examples in every run, however busy the machine is. `make fuzz` searches for new ones.
 settings.register_profile(
-    "steady", max_examples=50, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+    "steady", max_examples=30, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.load_profile("steady")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncssh  # noqa: F401 - its import starts a process, which a running unit test must not
 import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
