@@ -12,7 +12,7 @@ from tests.e2e.real.loopback import NAME
 from tests.support.watching import wait_until
 from tools.programs import provide_helm
 
-PARTLY_DONE = 10
+REFUSED, PARTLY_DONE = 3, 10
 
 
 @pytest.fixture
@@ -188,3 +188,30 @@ def test_created_objects_stay_until_the_printed_command_deletes_them(plane, name
     (command,) = json.loads(ended.out)["delete_commands"]
     subprocess.run([plane.programs["kubectl"], *shlex.split(command)[1:]], check=True)
     assert not get(plane, "cm/new", namespace)
+
+
+@pytest.mark.full
+def test_all_deleted_configmaps_come_back_at_once_or_as_narrowed(plane, namespace):
+    apply(plane, namespace, *(settings(f"c{number}", labels={"odd": str(number % 2)}) for number in range(10)))
+    before = state(plane, namespace)
+    plane.kubectl("delete", "configmaps", "--all", f"--namespace={namespace}")
+    (action,) = actions(plane, "--deleted", "-n", namespace)
+    for words, missing in ((("cm/c0",), 9), (("-l", "odd=1"), 4), ((), 0), ((), 0)):
+        ended = undo(plane, action, *words)
+        assert (ended.code, len(changes(before, state(plane, namespace)))) == (0, missing), ended
+
+
+@pytest.mark.full
+def test_namespace_comes_back_with_its_workload(plane, namespace):
+    apply(plane, namespace, deployment("web:1.4"), settings("conf", mode="live"), settings("key", "Secret", key="old"))
+    plane.kubectl("scale", "deployment/web", "--replicas=3", f"--namespace={namespace}")
+    before = state(plane, namespace)
+    plane.kubectl("delete", "namespace", namespace, "--timeout=120s")
+    *_, scaling, deletion = actions(plane, "-n", namespace)
+    ended = undo(plane, scaling)
+    assert (ended.code, get(plane, f"namespace/{namespace}")) == (REFUSED, None), ended
+
+    ended = undo(plane, deletion)
+    assert (ended.code, changes(before, state(plane, namespace))) == (0, {}), ended
+    ended = undo(plane, scaling, "--replace")
+    assert (ended.code, get(plane, "deployment/web", namespace)["spec"]["replicas"]) == (0, 1), ended
