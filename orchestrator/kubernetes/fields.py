@@ -134,6 +134,14 @@ def get_text(message: Message, *path: Field) -> str:
     return _as_text(message.get(last.name) or "", last)
 
 
+def get_number(message: Message, field: Field) -> int:
+    """Return an integer field; 0 if it is missing. Raises ``ObjectError``."""
+    value = next(_repeated(message, field), 0) if isinstance(message, memoryview) else message.get(field.name, 0)
+    if not isinstance(value, int):
+        raise ObjectError(f"{field.name} is not a number")
+    return value
+
+
 def get_texts(message: Message, field: Field) -> tuple[str, ...]:
     """Return every text of a repeated field. Raises ``ObjectError``."""
     return tuple(_as_text(value, field) for value in _repeated(message, field))

@@ -5,13 +5,26 @@ PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReferen
 """
 
 from orchestrator.frozen import Frozen
-from orchestrator.kubernetes.fields import METADATA, NAME, SPEC, Field, Message, get_message, get_text, open_object
+from orchestrator.kubernetes.fields import (
+    METADATA,
+    NAME,
+    SPEC,
+    Field,
+    Message,
+    get_message,
+    get_number,
+    get_text,
+    get_texts,
+    open_object,
+)
 
 _NAMESPACE = Field(3, "namespace")  # a field of ObjectMeta
 _SOURCE, _CLAIM_REF, _CLASS = Field(2, ""), Field(4, "claimRef"), Field(6, "storageClassName")
 _REF_NAMESPACE, _REF_NAME = Field(2, "namespace"), Field(3, "name")
 _VOLUME_NAME, _CLAIMED_CLASS = Field(3, "volumeName"), Field(5, "storageClassName")
 _CSI, _CSI_DRIVER, _CSI_HANDLE = Field(22, "csi"), Field(1, "driver"), Field(2, "volumeHandle")
+_ISCSI, _ISCSI_LUN = Field(7, "iscsi"), Field(3, "lun")
+_FC, _FC_TARGETS, _FC_LUN, _FC_IDS = Field(10, "fc"), Field(1, "targetWWNs"), Field(2, "lun"), Field(5, "wwids")
 
 _IN_TREE: tuple[tuple[Field, tuple[Field, ...]], ...] = (
     (Field(1, "gcePersistentDisk"), (Field(1, "pdName"),)),
@@ -20,7 +33,7 @@ _IN_TREE: tuple[tuple[Field, tuple[Field, ...]], ...] = (
     (Field(4, "glusterfs"), (Field(1, "endpoints"), Field(2, "path"))),
     (Field(5, "nfs"), (Field(1, "server"), Field(2, "path"))),
     (Field(6, "rbd"), (Field(4, "pool"), Field(2, "image"))),
-    (Field(7, "iscsi"), (Field(1, "targetPortal"), Field(2, "iqn"))),
+    (_ISCSI, (Field(1, "targetPortal"), Field(2, "iqn"))),
     (Field(8, "cinder"), (Field(1, "volumeID"),)),
     (Field(9, "cephfs"), (Field(2, "path"),)),
     (Field(13, "azureFile"), (Field(2, "shareName"),)),
@@ -87,7 +100,11 @@ def _source(source: Message) -> tuple[str, str]:
     """Return the storage driver of a PersistentVolumeSource, and the driver's id for the volume."""
     if csi := get_message(source, _CSI):
         return get_text(csi, _CSI_DRIVER), get_text(csi, _CSI_HANDLE)
+    if fc := get_message(source, _FC):
+        targets = ",".join(get_texts(fc, _FC_TARGETS))
+        return _FC.name, f"{targets}:{get_number(fc, _FC_LUN)}" if targets else ",".join(get_texts(fc, _FC_IDS))
     for kind, names in _IN_TREE:
         if below := get_message(source, kind):
-            return kind.name, ":".join(get_text(below, name) for name in names)
+            lun = [str(get_number(below, _ISCSI_LUN))] if kind is _ISCSI else []
+            return kind.name, ":".join([*(get_text(below, name) for name in names), *lun])
     return "unknown", ""
