@@ -20,6 +20,7 @@ from orchestrator.app.objects.changes import UndoRequest, load_undo
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
+from orchestrator.app.objects.recovery_claims import wait_for_claims
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
@@ -67,7 +68,8 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
             with session.reporter.suspended():
                 print_summary(stderr_console(), result)
                 await confirm_name(result.cluster, request.confirm)
-            result = replace(result, outcome=await apply_recovery(live, result.plan))
+            outcome = await apply_recovery(live, result.plan)
+            result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
         raise interruption_error(message) from error

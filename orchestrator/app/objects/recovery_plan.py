@@ -14,7 +14,7 @@ from orchestrator.app.objects.live_api import LiveApi, require_conclusive_respon
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
-from orchestrator.core.objects.compare import decide_action, protect_later_change
+from orchestrator.core.objects.compare import changes_nothing, decide_action, protect_later_change
 from orchestrator.core.objects.dependencies import (
     CLUSTER_ROLE_BINDINGS,
     cluster_wide_dependencies,
@@ -50,7 +50,13 @@ from orchestrator.core.objects.service_addresses import (
     without_rejected_address,
 )
 from orchestrator.core.objects.skip_rules import objects_to_skip
-from orchestrator.core.objects.volumes import plan_volume_binding, requested_volume, unbound_volume
+from orchestrator.core.objects.volumes import (
+    claim_of,
+    plan_volume_binding,
+    requested_volume,
+    unbound_volume,
+    with_live_claim,
+)
 from orchestrator.core.text import pluralize
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -116,7 +122,7 @@ class _RecoveryPlanner:
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
         items = await self._with_addresses(await self._with_volumes(self._with_owners(items, live_owners)))
-        items, refused = await self._dry_run(items)
+        items, refused = await self._dry_run(await self._with_live_claims(items))
         ordered = sort_for_writing(
             (*map(self._with_changed_fields, items), *selection.unreadable, *map(RecoveryItem, skips, skips.values()))
         )
@@ -188,6 +194,7 @@ class _RecoveryPlanner:
     async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
         """Compare each object with its live counterpart, and return an item with the action to take."""
         await self._fetch_live(values)
+        unchanged = await self._differ_only_by_defaults(values)
         items = []
         for key in values:
             value, definition = self.stored[key], parent_objects.get(ObjectKey(CRDS, "", key.resource))
@@ -196,12 +203,28 @@ class _RecoveryPlanner:
             # An undo replaces what the action changed, but never a namespace or a CRD that its objects only need.
             replaces = self.request.replaces if self.request.undo is None else target is not None
             item = decide_action(key, value, live, replace_existing=replaces, with_status=with_status)
+            if key in unchanged:
+                item = RecoveryItem(key, RecoveryAction.SAME)
             if target and not self.request.replaces:
                 item = protect_later_change(item, target, live)
             uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
-            managers = managed_fields_to_restore(value) if item.action is RecoveryAction.CREATE else ()
+            managers = managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ()
             items.append(replace(item, snapshot_uid=uid, managed_fields=managers, was_encrypted=was_encrypted))
         return items
+
+    async def _differ_only_by_defaults(self, values: ObjectsByKey) -> set[ObjectKey]:
+        """Return the objects that look different, but that the API server would store as they already are."""
+        items = [decide_action(key, self.stored[key], self.responses[key], replace_existing=True) for key in values]
+        items = [item for item in items if item.action is RecoveryAction.REPLACE]
+        responses = await self.live.send_batched([write_request(item, dry_run_namespace="") for item in items], "tried")
+        pairs = zip(items, responses, strict=True)
+        return {item.key for item, response in pairs if changes_nothing(response, self.responses[item.key])}
+
+    async def _with_live_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        claims = {item.key: claim for item in items if (claim := claim_of(item))}
+        responses = await self.live.send_batched([get_object_request(claim, "v1") for claim in claims.values()])
+        live = dict(zip(claims, responses, strict=True))
+        return [with_live_claim(item, live[item.key]) if claim_of(item) else item for item in items]
 
     def _with_owners(self, items: list[RecoveryItem], live_owners: Mapping[tuple[str, str], str]) -> list[RecoveryItem]:
         """Return the items with owner references that fit the live cluster, and with dependents before owners."""
@@ -268,7 +291,12 @@ class _RecoveryPlanner:
                     or is_write_conflict(response)
                     or "dry run" in response.message
                 ):
-                    refused[item.key] = await self.live.explain_rejection(item, response)
+                    reason = await self.live.explain_rejection(item, response)
+                    if item.key.namespace in self.absent_namespaces:  # its own namespace may have other policies
+                        remark = f"not checked: its namespace is gone, and `{_DRY_RUN_NAMESPACE}` refuses it: {reason}"
+                        amended[item.key] = item.with_remark(remark)
+                    else:
+                        refused[item.key] = reason
         return [amended.get(item.key, item) for item in items], refused
 
     def _with_changed_fields(self, item: RecoveryItem) -> RecoveryItem:

@@ -11,6 +11,8 @@ from orchestrator.core.objects.differences import diff_fields
 from orchestrator.core.objects.recovery import BEING_DELETED_REASON, WRITE_ACTIONS, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import (
     LAST_APPLIED_ANNOTATION,
+    SYSTEM_ANNOTATIONS,
+    built_in_kind,
     is_generated_token,
     manifest_for_apply,
     manifest_for_create,
@@ -88,6 +90,8 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
     if not changed_paths:
         return RecoveryItem(key, RecoveryAction.SAME)
     reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
+    if conflict := _binding_conflict(desired, live, replaces=replaces):
+        return RecoveryItem(key, RecoveryAction.CONFLICT, conflict)
     if not replaces:
         return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
     # The next `kubectl apply` removes a field only if this annotation has it.
@@ -95,6 +99,27 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
         annotations = {**desired["metadata"].get("annotations", {}), LAST_APPLIED_ANNOTATION: last_applied}
         desired["metadata"] = {**desired["metadata"], "annotations": annotations}
     return RecoveryItem(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
+
+
+def changes_nothing(dry_run: ApiResponse, live: ApiResponse) -> bool:
+    """Return whether the dry run of a replacement, with the API server's defaults, gave the live object."""
+    return dry_run.is_success and "metadata" in dry_run.body and has_same_content(dry_run.body, live.body)
+
+
+def _binding_conflict(desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> str:
+    """Return why a claim or a volume cannot get its old partner back, or an empty string."""
+    if built_in_kind(live) == "PersistentVolumeClaim":
+        old, new = (value.get("spec", {}).get("volumeName") for value in (desired, live))
+        if old and new and old != new:
+            return (
+                f"it uses volume {new}, but its data was on {old}; if that disk still exists, stop the claim's pods, "
+                f"save what you need from {new}, delete the claim, and recover it before the pods start"
+            )
+    if built_in_kind(live) == "PersistentVolume" and replaces:
+        old, new = (value.get("spec", {}).get("claimRef") or {} for value in (desired, live))
+        if new.get("uid") and any(old.get(part) != new.get(part) for part in ("namespace", "name")):
+            return f"it belongs to {new.get('namespace')}/{new.get('name')}, which would lose it"
+    return ""
 
 
 def _describe_last_write(metadata: Mapping[str, Json]) -> str:
@@ -110,12 +135,25 @@ def _describe_last_write(metadata: Mapping[str, Json]) -> str:
 def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[str, Json]:
     """Return the body of the request that replaces the live object with the desired one.
 
-    The live object keeps its UID, finalizers, owners and generated tokens. The body includes the live resourceVersion,
-    so the API server rejects the request if the object has changed in the meantime.
+    The live object keeps its UID, finalizers, owners, status and whatever the cluster generated. The body includes the
+    live resourceVersion, so the API server rejects the request if the object has changed since.
     """
     kept_fields = ("uid", "resourceVersion", "finalizers", "ownerReferences")
     metadata = {name: live["metadata"][name] for name in kept_fields if live["metadata"].get(name)}
     body = {**desired, "metadata": {**desired["metadata"], **metadata}}
+    live_annotations = live["metadata"].get("annotations") or {}
+    if generated := {name: text for name, text in live_annotations.items() if name in SYSTEM_ANNOTATIONS}:
+        body["metadata"]["annotations"] = generated | body["metadata"].get("annotations", {})
+    if "status" in live and not built_in_kind(live):  # without a status subresource, a PUT writes the status too
+        body["status"] = live["status"]
+    if built_in_kind(live) == "PersistentVolume" and (live["spec"].get("claimRef") or {}).get("uid"):
+        # A bound claim whose volume does not name its UID is Lost.
+        body["spec"] = {**body["spec"], "claimRef": live["spec"]["claimRef"]}
+    if built_in_kind(live) == "Job" and not live["spec"].get("manualSelector"):
+        # The selector and its labels are generated only on creation, and are immutable.
+        template, labels = body["spec"]["template"], live["spec"]["template"]["metadata"].get("labels")
+        template = {**template, "metadata": {**template["metadata"], "labels": labels}}
+        body["spec"] = {**body["spec"], "selector": live["spec"].get("selector"), "template": template}
     if live.get("kind") == "ServiceAccount":
         name = live["metadata"]["name"]
         if tokens := [ref for ref in live.get("secrets") or () if is_generated_token(ref.get("name", ""), name)]:

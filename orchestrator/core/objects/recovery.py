@@ -129,6 +129,7 @@ class RecoveryOutcome:
     failed: Mapping[ObjectKey, str]
     remarks: Mapping[ObjectKey, str] = field(default_factory=dict)
     written: int = 0
+    bound_claims: tuple[ObjectKey, ...] = ()
 
 
 def sort_for_writing(items: Iterable[RecoveryItem]) -> tuple[RecoveryItem, ...]:

@@ -28,7 +28,7 @@ _SERVER_METADATA = (
 _TRANSIENT_FINALIZERS = ("batch.kubernetes.io/job-tracking", "foregroundDeletion", "orphan")
 """Finalizers that only apply to a single run of a Job or to a single deletion."""
 LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
-_SYSTEM_ANNOTATIONS = (
+SYSTEM_ANNOTATIONS = (
     "control-plane.alpha.kubernetes.io/leader",
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
@@ -77,7 +77,7 @@ def manifest_for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
     value = convert_crd_to_v1(value)
     stored_metadata = value.get("metadata") or {}
     metadata = {key: stored_metadata[key] for key in _AUTHOR_METADATA if stored_metadata.get(key)}
-    if annotations := _without(metadata.get("annotations") or {}, *_SYSTEM_ANNOTATIONS):
+    if annotations := _without(metadata.get("annotations") or {}, *SYSTEM_ANNOTATIONS):
         metadata["annotations"] = annotations
     else:
         metadata.pop("annotations", None)

@@ -38,6 +38,33 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
     return str((live.body.get("spec") or {}).get("volumeName") or "")
 
 
+def claim_of(item: RecoveryItem) -> ObjectKey | None:
+    """Return the PVC that the item's volume is reserved for, if the item writes one."""
+    reference = item.value.get("spec", {}).get("claimRef") if item.key.resource == VOLUMES else None
+    if not reference or not reference.get("name"):
+        return None
+    return ObjectKey(VOLUME_CLAIMS, reference.get("namespace", ""), reference["name"])
+
+
+def with_live_claim(volume: RecoveryItem, claim: ApiResponse) -> RecoveryItem:
+    """Give a volume the UID of the live PVC that uses it. Kubernetes binds a Lost PVC again only by its UID."""
+    if not claim.is_success and claim.status != 404:
+        return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its claim: {claim.message}")
+    if not claim.is_success or claim.body["spec"].get("volumeName") != volume.key.name:
+        return volume
+    spec = volume.value["spec"]
+    reference = {**spec["claimRef"], "uid": claim.body["metadata"]["uid"]}
+    return replace(volume, value={**volume.value, "spec": {**spec, "claimRef": reference}})
+
+
+def claim_to_bind(item: RecoveryItem) -> ObjectKey | None:
+    """Return the PVC that must become Bound once the item is written."""
+    if requested_volume(item):
+        return None if item.is_waiting else item.key
+    claim = claim_of(item) if item.action is RecoveryAction.CREATE else None
+    return claim if claim and item.value["spec"]["claimRef"].get("uid") else None
+
+
 def plan_volume_binding(
     claim: RecoveryItem, live: ApiResponse, stored: Mapping[str, Json] | None, *, allow_empty: bool
 ) -> tuple[RecoveryItem, ...]:

@@ -167,6 +167,7 @@ def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> I
     done = len(recovery.items_to_write) - len(failed)
     yield "recovered", f"{done:,} of {pluralize(len(recovery.items_to_write), 'object')}"
     yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown_fields.items() if key not in failed})
+    yield from (("bound", line) for line in truncate_list([kubectl_name(key) for key in outcome.bound_claims]))
     yield from (("changed", line) for line in truncate_list(tuple(_reason_lines(outcome.remarks))))
     yield from (("failed", line) for line in truncate_list(tuple(_reason_lines(failed))))
 
