@@ -121,6 +121,9 @@ new kind, or a controller may have to create an object. This takes seconds, or s
 WEBHOOK_S = 180.0
 """Waiting for a recovered pod to serve its webhook. The pod may have to pull its image first."""
 
+THROTTLED_S = 120.0
+"""Repeating requests that an API server answers with status 429. It asks for pauses of up to 32 s."""
+
 DEPENDENCY_POLL_S = 1.0
 """The interval between retries to write an object whose dependencies are not ready yet."""
 

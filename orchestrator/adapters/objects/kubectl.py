@@ -11,12 +11,15 @@ import asyncio
 import http.client
 import json
 import math
+import os
+import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
@@ -36,6 +39,7 @@ wait "$proxy"
 """
 _POLL_S = 0.05
 _CONNECTIONS = 6
+_KLOG_LINE = re.compile(r"[IWEF]\d{4} ")
 
 
 class Kubectl:
@@ -54,7 +58,14 @@ class Kubectl:
             raise UsageError("kubectl is not installed: omit --kubeconfig to reach the API server through a master")
         self._argv = [binary, f"--kubeconfig={kubeconfig.expanduser().absolute()}"]
         view_argv = [*self._argv, "config", "view", "--minify", "--output=json"]  # this output omits the secrets
-        process = subprocess.run(view_argv, capture_output=True, text=True, check=False, timeout=API_REQUEST_S)
+        try:
+            process = subprocess.run(
+                view_argv, capture_output=True, text=True, errors="replace", check=False, timeout=API_REQUEST_S
+            )
+        except subprocess.TimeoutExpired as error:
+            raise UsageError(f"kubectl cannot use {kubeconfig}: no response in {API_REQUEST_S:.0f} s") from error
+        except OSError as error:
+            raise UsageError(f"kubectl cannot use {kubeconfig}: cannot run {binary}: {error.strerror}") from error
         try:
             entry = json.loads(process.stdout)["clusters"][0]
             self.cluster, self.server = str(entry["name"]), str(entry["cluster"]["server"])
@@ -78,7 +89,11 @@ class Kubectl:
     def __exit__(self, *_: object) -> None:
         assert self._process.stdin is not None
         self._process.stdin.close()
-        self._process.wait(CONNECT_S)
+        try:
+            self._process.wait(CONNECT_S)
+        except subprocess.TimeoutExpired:
+            os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.wait()
         self._cleanup.close()
         shutil.rmtree(self._directory)
 
@@ -100,10 +115,39 @@ class Kubectl:
 
     def _send_batch(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         connection = UnixHttpConnection(self._socket_path, API_REQUEST_S)
+        responses: list[ApiResponse] = []
         try:
-            return tuple(_send(connection, request) for request in requests)
+            for request in requests:
+                responses.append(self._send(connection, request))
+        except TimeoutError:  # Each further request would wait as long.
+            timeout = self._failure(f"no response in {API_REQUEST_S:.0f} s")
+            responses += [timeout] * (len(requests) - len(responses))
         finally:
             connection.close()
+        return tuple(responses)
+
+    def _send(self, connection: UnixHttpConnection, request: ApiRequest) -> ApiResponse:
+        """Send one request and return its response, whose status is 0 if kubectl failed. Raises TimeoutError."""
+        try:
+            headers = {"Content-Type": request.media, "Accept": "application/json"}
+            connection.request(request.method, request.path, request.text.encode() or None, headers)
+            reply = connection.getresponse()
+            text = reply.read().decode("utf-8", "replace")
+        except TimeoutError:
+            raise
+        except (OSError, http.client.HTTPException) as error:
+            connection.close()
+            return self._failure(str(error))
+        response = read_api_response(reply.status, text, reply.getheader("Retry-After", ""))
+        # The proxy reports its own errors as plain text (k8s.io/kubectl, pkg/proxy/proxy_server.go).
+        return self._failure(text or response.message) if reply.status in (500, 502) and not response.body else response
+
+    def _failure(self, reason: str) -> ApiResponse:
+        """Add what a login plugin last printed to kubectl's reason: only that says why the plugin failed."""
+        lines = self._log_path.read_text("utf-8", "replace").splitlines()
+        printed = [line for line in lines if line.strip() and not _KLOG_LINE.match(line) and line not in reason]
+        reason = "; ".join((reason.strip().partition("\n")[0][:500], *(line[:500] for line in printed[-1:])))
+        return ApiResponse(0, {"message": f"kubectl cannot reach {self.server}: {reason}"})
 
     def _wait_for_proxy(self) -> None:
         """Wait until kubectl listens on its socket. Raises UnreachableError with the last line of kubectl's stderr."""
@@ -113,14 +157,3 @@ class Kubectl:
                 lines = self._log_path.read_text("utf-8", "replace").strip().splitlines()
                 raise UnreachableError(f"kubectl cannot reach {self.server}: {lines[-1] if lines else 'no response'}")
             time.sleep(_POLL_S)
-
-
-def _send(connection: UnixHttpConnection, request: ApiRequest) -> ApiResponse:
-    """Send one request and return its response. The status is 0 if there is no response."""
-    with suppress(OSError, http.client.HTTPException):
-        headers = {"Content-Type": request.media, "Accept": "application/json"}
-        connection.request(request.method, request.path, request.text.encode() or None, headers)
-        response = connection.getresponse()
-        return read_api_response(response.status, response.read().decode("utf-8", "replace"))
-    connection.close()
-    return ApiResponse(0)

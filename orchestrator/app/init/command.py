@@ -102,9 +102,8 @@ async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
     with Kubectl(kubeconfig) as api:
         (response,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
         if not response.is_success:
-            raise UnreachableError(
-                f"the API server {api.server} does not list its Nodes: {response.status or 'no response'}"
-            )
+            refusal = f"the API server {api.server} does not list its Nodes: " if response.status else ""
+            raise UnreachableError(refusal + response.message)
         nodes = response.body["items"]
         distribution, guess = guess_from_labels(
             label for node in nodes for label in node["metadata"].get("labels") or ()

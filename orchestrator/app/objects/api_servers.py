@@ -17,9 +17,16 @@ from orchestrator.core.hosts.api_calls import (
     batch_requests,
     read_response_batch,
 )
+from orchestrator.core.hosts.completion import admin_kubeconfigs
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import UnreachableError, suggest_command
+
+_MAY_DO_EVERYTHING = ApiRequest(
+    "POST",
+    "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+    {"spec": {"resourceAttributes": {"verb": "*", "group": "*", "resource": "*"}}},
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,12 +67,12 @@ class HostApiClient:
 
 
 async def find_ready_api_server(session: Session) -> HostApiClient:
-    """Return a client for the first host whose API server is ready.
+    """Return a client for the first host whose API server is ready, preferably with a login that may do everything.
 
     Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
     server is ready.
     """
-    # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
+    # The completed inventory may name the controller-manager's kubeconfig, which lacks write access.
     declared = {host.name: host for host in session.inventory.hosts_to_stop}
     cluster = await session.cluster()
     observation = await cluster.observe(
@@ -73,18 +80,32 @@ async def find_ready_api_server(session: Session) -> HostApiClient:
     )
     refusals.refuse_claimed(observation)
     faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
+    restricted: list[HostApiClient] = []
     for name, facts in observation.facts_by_host.items():
         if not facts.api.is_installed:
             continue
         host = declared[name]
-        client = HostApiClient(
-            cluster, name, ApiAccess(facts.api.port, api_addresses(host, facts), host.paths.kubeconfig)
-        )
-        result = await client.send_batch((ApiRequest("GET", "/readyz"),))
-        if not result.fault and result.responses[0].is_success:
-            return client
-        faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.responses[0].message}'}")
+        for kubeconfig in admin_kubeconfigs(host):
+            client = HostApiClient(cluster, name, ApiAccess(facts.api.port, api_addresses(host, facts), kubeconfig))
+            result = await client.send_batch((ApiRequest("GET", "/readyz"), _MAY_DO_EVERYTHING))
+            is_first = kubeconfig == host.paths.kubeconfig
+            if result.fault or not result.responses[0].is_success:
+                if is_first:
+                    reason = result.fault or f"its API server is not ready: {result.responses[0].message}"
+                    faults.append(f"{name}: {reason}")
+            elif _is_allowed(result.responses[1]):
+                if not is_first:
+                    session.warn(f"{name}: using {kubeconfig}, because {host.paths.kubeconfig} gives no full access")
+                return client
+            elif is_first:
+                restricted.append(client)
+    if restricted:
+        return restricted[0]
     cluster.require_masters_connected()
     raise UnreachableError(
         f"no API server responds: {'; '.join(faults) or 'no host has one'}", suggest_command("check")
     )
+
+
+def _is_allowed(review: ApiResponse) -> bool:
+    return review.is_success and bool((review.body.get("status") or {}).get("allowed"))

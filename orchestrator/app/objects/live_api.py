@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
@@ -12,8 +12,9 @@ from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES, describe_w
 from orchestrator.core.objects.owners import Owner, discovery_request, live_uid, owner_request
 from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryItem
 from orchestrator.core.objects.requests import failed_webhook, rejection_message
-from orchestrator.core.objects.served_versions import api_group, convert_crd_to_v1, to_served_version
+from orchestrator.core.objects.served_versions import api_group, convert_crd_to_v1, group_versions, served_version
 from orchestrator.core.text import pluralize
+from orchestrator.core.timeouts import THROTTLED_S
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.ports import ApiClient, Clock, Reporter
 
@@ -40,9 +41,27 @@ class LiveApi:
         """
         responses: list[ApiResponse] = []
         for start in range(0, len(requests), _BATCH_SIZE):
-            responses += await self.api.send_requests(requests[start : start + _BATCH_SIZE])
+            responses += await self._send_patiently(requests[start : start + _BATCH_SIZE])
             if verb:
                 self.report_progress(len(responses), len(requests), verb)
+        return responses
+
+    async def _send_patiently(self, requests: Sequence[ApiRequest]) -> list[ApiResponse]:
+        """Repeat the requests that a busy API server turns away, until it has taken none for ``THROTTLED_S``."""
+        responses, waited_s = list(await self.api.send_requests(requests)), 0
+        while throttled := [index for index, response in enumerate(responses) if response.status == 429]:
+            pause_s = max(1, *(responses[index].retry_after_s for index in throttled))
+            waited_s += pause_s
+            if waited_s > THROTTLED_S:
+                break
+            if waited_s == pause_s:
+                self.reporter.note(f"the API server is busy: repeating {pluralize(len(throttled), 'request')}")
+            await self.clock.sleep(pause_s)
+            repeated = await self.api.send_requests([requests[index] for index in throttled])
+            for index, response in zip(throttled, repeated, strict=True):
+                responses[index] = response
+            if any(response.status != 429 for response in repeated):
+                waited_s = 0
         return responses
 
     def report_progress(self, done: int, total: int, verb: str) -> None:
@@ -69,13 +88,22 @@ class LiveApi:
     async def to_served_versions(self, values: ObjectsByKey) -> ObjectsByKey:
         """Return the objects, each converted to an API version that the live cluster supports."""
         values = {key: convert_crd_to_v1(value) for key, value in values.items()}
-        groups = await self._fetch_groups({api_group(value) for value in values.values()})
-        return {key: to_served_version(value, groups.get(api_group(value))) for key, value in values.items()}
+        discovery = await self._discover({value["apiVersion"] for value in values.values()})
+        return {
+            key: {**value, "apiVersion": served_version(value["apiVersion"], value.get("kind", ""), discovery)}
+            for key, value in values.items()
+        }
 
-    async def _fetch_groups(self, groups: set[str]) -> dict[str, ApiResponse]:
-        names = sorted(groups - {""})
-        responses = await self.send_batched([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
-        return dict(zip(names, responses, strict=True))
+    async def _discover(self, api_versions: set[str]) -> dict[str, ApiResponse]:
+        """Return the resources of every served version of these versions' groups, a group's preferred version first."""
+        names = sorted(set(map(api_group, api_versions)) - {""})
+        groups = await self.send_batched([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
+        for name, group in zip(names, groups, strict=True):
+            require_conclusive_response(f"the versions of {name}", group)
+        served = [version for group in groups for version in group_versions(group)]
+        versions = list(dict.fromkeys((*served, *sorted(api_versions))))
+        responses = await self.send_batched([discovery_request(version) for version in versions])
+        return dict(zip(versions, responses, strict=True))
 
     async def owner_uids(self, owners: Sequence[Owner]) -> dict[tuple[str, str], str]:
         """Return the live UID of each owner that exists. An owner is an object that an `ownerReferences` entry names.
@@ -83,12 +111,10 @@ class LiveApi:
         The result is keyed by the owner's namespace and the UID that the owner has in the snapshot. Raises RefusedError
         if the API server does not say whether an owner exists.
         """
-        groups = await self._fetch_groups({owner.api_version.rpartition("/")[0] for owner in owners})
-        served = [owner._replace(api_version=_served_version(owner.api_version, groups)) for owner in owners]
-        versions = sorted({owner.api_version for owner in served})
-        resources = dict(
-            zip(versions, await self.send_batched([discovery_request(version) for version in versions]), strict=True)
-        )
+        resources = await self._discover({owner.api_version for owner in owners})
+        served = [
+            owner._replace(api_version=served_version(owner.api_version, owner.kind, resources)) for owner in owners
+        ]
         requests = {
             owner: request for owner in served if (request := owner_request(owner, resources[owner.api_version]))
         }
@@ -111,7 +137,8 @@ class LiveApi:
                 resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}")
                 for resource in WEBHOOK_RESOURCES
             }
-        return f"{describe_webhook_failure(webhook, self._webhooks)}: {response.message.rpartition(': ')[2]}"
+        cause = rejection_message(item, response).rpartition(": ")[2]
+        return f"{describe_webhook_failure(webhook, self._webhooks)}: {cause}"
 
 
 def require_conclusive_response(description: str, response: ApiResponse) -> None:
@@ -122,8 +149,3 @@ def require_conclusive_response(description: str, response: ApiResponse) -> None
     if response.status in (0, 401, 429) or response.status >= 500:
         message = f"cannot ask for {description}: {response.message}"
         raise RefusedError(message, suggest_retry(), is_lasting=response.status == 401)
-
-
-def _served_version(api_version: str, groups: Mapping[str, ApiResponse]) -> str:
-    stub = {"apiVersion": api_version}
-    return str(to_served_version(stub, groups.get(api_group(stub)))["apiVersion"])

@@ -39,7 +39,7 @@ async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutco
     webhook_timeout_s = WEBHOOK_S if any(runs_pods(item.value) for item in pending) else DEPENDENCY_WAIT_S
     pending = await writer.write_all(pending)
     started_s = live.clock.monotonic()
-    while pending or writer.has_pending_patches():
+    while not writer.is_throttled and (pending or writer.has_pending_patches()):
         if live.clock.monotonic() - started_s > (webhook_timeout_s if writer.waits_for_webhook else DEPENDENCY_WAIT_S):
             break
         await live.clock.sleep(DEPENDENCY_POLL_S)
@@ -54,11 +54,14 @@ class _RecoveryWriter:
     Attributes:
         total: The number of objects to write.
         waits_for_webhook: Whether a request of the latest round failed because an admission webhook is down.
+        is_throttled: Whether the API server stayed too busy for a write. Nothing more is written then, because a
+            workload would start without the objects that come before it.
     """
 
     live: LiveApi
     total: int
     waits_for_webhook: bool = False
+    is_throttled: bool = False
     _written: int = 0
     _new_uids: dict[str, str] = field(default_factory=dict)  # maps a UID in the snapshot to the new live UID
     # The objects that are written, but still lack their owner references or their `managedFields`.
@@ -74,6 +77,9 @@ class _RecoveryWriter:
             stage = [attach_created_owners(item, self._new_uids) for item in group]
             for start in range(0, len(stage), _BATCH_SIZE):
                 batch = stage[start : start + _BATCH_SIZE]
+                if self.is_throttled:
+                    self._failed |= {item.key: "not tried: the API server is too busy" for item in batch}
+                    continue
                 for item, response in zip(
                     batch, await self.live.send_batched([write_request(item) for item in batch]), strict=True
                 ):
@@ -99,6 +105,7 @@ class _RecoveryWriter:
                 self._incomplete[item.key] = item
             return None
         self._failed[item.key] = await self.live.explain_rejection(item, response)
+        self.is_throttled |= response.status == 429
         if amended := without_rejected_address(item, response):
             self._remarks[item.key] = amended.reason
             return amended

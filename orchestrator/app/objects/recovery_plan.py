@@ -264,6 +264,7 @@ class _RecoveryPlanner:
                     pending.append(changed)
                 elif not (
                     response.is_success
+                    or response.status == 429
                     or is_retryable(item, response)
                     or is_write_conflict(response)
                     or "dry run" in response.message

@@ -6,6 +6,7 @@ Bodies may contain Secrets, so they are left out of every ``repr``.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,6 +21,7 @@ JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+js
 """Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
 _MAX_BATCH_REQUESTS, _MAX_BATCH_BYTES = 15, 1 << 20
 """The limits on the number and total size of the requests that one call of the host script forwards."""
+_RETRY_AFTER = re.compile(r"\x1fretry-after: *([0-9]+)", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,10 +49,12 @@ class ApiResponse:
     Attributes:
         status: The HTTP status, or 0 if the server did not respond.
         body: The decoded JSON object; empty if the body is not an object.
+        retry_after_s: The `Retry-After` header, or 0.
     """
 
     status: int
     body: dict[str, Any] = field(default_factory=dict, repr=False)
+    retry_after_s: int = 0
 
     @property
     def is_success(self) -> bool:
@@ -59,18 +63,19 @@ class ApiResponse:
     @property
     def message(self) -> str:
         """The API server's error message, or a description of the status if there is none."""
-        if not self.status:
-            return "no response"
         message = self.body.get("message")
-        return message if isinstance(message, str) and message else f"HTTP {self.status}"
+        if isinstance(message, str) and message:
+            return message
+        return f"HTTP {self.status}" if self.status else "no response"
 
 
-def read_api_response(status: int, body: str) -> ApiResponse:
+def read_api_response(status: int, body: str, retry_after: str = "") -> ApiResponse:
+    retry_after_s = int(retry_after) if re.fullmatch("[0-9]{1,9}", retry_after) else 0
     with suppress(ValueError, RecursionError):
         document = json.loads(body)
         if isinstance(document, dict):
-            return ApiResponse(status, document)
-    return ApiResponse(status)
+            return ApiResponse(status, document, retry_after_s)
+    return ApiResponse(status, retry_after_s=retry_after_s)
 
 
 # --- Sending requests through a host that runs an API server: templates/host/recover/ask.sh ---
@@ -133,6 +138,8 @@ def read_response_batch(output: str, expected: int) -> ResponseBatch:
 
 
 def _responses_in(lines: Iterable[str]) -> Iterator[ApiResponse]:
-    """Parse lines that each consist of a JSON body followed by a three-digit HTTP status."""
+    """Parse lines that each consist of headers that end with 0x1F, a JSON body and a three-digit HTTP status."""
     for line in filter(None, lines):
-        yield read_api_response(to_int(line[-3:]), line[:-3])
+        headers, _, body = line[:-3].rpartition("\x1f")
+        retry_after = _RETRY_AFTER.search(headers)
+        yield read_api_response(to_int(line[-3:]), body, retry_after[1] if retry_after else "")

@@ -17,6 +17,8 @@ from orchestrator.core.inventory.values import is_host_path
 NodeAddresses = Mapping[str, str]
 """The internal address of each Node, by Node name. The address is empty if the Node has none."""
 
+_SUPER_ADMIN, _ROOT_KUBECONFIG = "/etc/kubernetes/super-admin.conf", "/root/.kube/config"
+
 
 def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
     """Return the inventory with each host's real runtime, Node and kubeconfig.
@@ -113,8 +115,14 @@ def kubeconfig_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     flags = dict(
         flag for pod in facts.pods if pod.component is ControlPlaneComponent.CONTROLLER_MANAGER for flag in pod.flags
     )
-    others = ("/etc/kubernetes/super-admin.conf", flags.get("kubeconfig", ""), "/root/.kube/config")
+    others = (_SUPER_ADMIN, flags.get("kubeconfig", ""), _ROOT_KUBECONFIG)
     return (host.paths.kubeconfig, *filter(is_host_path, others))
+
+
+def admin_kubeconfigs(host: Host) -> tuple[str, ...]:
+    """Return the kubeconfigs that may allow writes, the best first. One that the inventory names is the only one."""
+    is_declared = host.paths.kubeconfig != Paths().kubeconfig
+    return (host.paths.kubeconfig,) if is_declared else (host.paths.kubeconfig, _SUPER_ADMIN, _ROOT_KUBECONFIG)
 
 
 def find_kubeconfig(host: Host, facts: HostFacts) -> str:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
+from base64 import b64decode
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
@@ -16,6 +19,8 @@ Json = Any
 _RETRYABLE_MESSAGES = ("not found", "status unknown for quota")
 # The validation errors that quote a field's value (k8s.io/apimachinery, pkg/util/validation/field/errors.go).
 _QUOTED_VALUE = re.compile(r"(?:Invalid|Unsupported|Duplicate) value|Not found: ")
+# What follows is free text from a webhook or a policy, which sees both the old and the new object.
+_DENIAL = re.compile(r"denied (?:the )?request(?=:)")
 _WEBHOOK_FAILURE = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|conversion webhook for (.+?) failed')
 
 
@@ -61,14 +66,12 @@ def metadata_patch_request(key: ObjectKey, api_version: str, metadata: Mapping[s
 
 
 def is_retryable(item: RecoveryItem, response: ApiResponse) -> bool:
-    """Return whether a write was rejected only because a dependency is not ready yet or the API server is busy."""
+    """Return whether a write was rejected only because a dependency is not ready yet."""
     if response.status == 404 or (
         response.status == 403 and any(text in response.message for text in _RETRYABLE_MESSAGES)
     ):
         return True
-    return response.status == 429 or (
-        item.action is RecoveryAction.CREATE and response.body.get("reason") == "Conflict"
-    )
+    return item.action is RecoveryAction.CREATE and response.body.get("reason") == "Conflict"
 
 
 def failed_webhook(response: ApiResponse) -> str:
@@ -91,7 +94,31 @@ def is_write_conflict(response: ApiResponse) -> bool:
 def rejection_message(item: RecoveryItem, response: ApiResponse) -> str:
     """Return the API server's reason for rejecting a write.
 
-    If the object's data is secret, the message is cut off before the first validation error that quotes a value.
+    If the object's data is secret, the message is cut off where it can quote a value in any form. The values are also
+    masked in the rest.
     """
     message = response.message
-    return _QUOTED_VALUE.split(message)[0].rstrip(": ") if item.is_secret else message
+    if not item.is_secret:
+        return message
+    if denial := _DENIAL.search(message):
+        message = f"{message[: denial.end()]} (its reason is hidden, because it may quote a secret)"
+    message = _QUOTED_VALUE.split(message)[0].rstrip(": ")
+    for text in sorted(_secret_texts(item.value), key=len, reverse=True):
+        # A short value also occurs inside ordinary words.
+        message = re.sub(re.escape(text) if len(text) > 3 else rf"(?<!\w){re.escape(text)}(?!\w)", "***", message)
+    return message
+
+
+def _secret_texts(value: Mapping[str, Json]) -> set[str]:
+    """Return the object's data as it may appear in a message: in base64, plain, quoted, or line by line."""
+    texts = {str(text) for part in ("data", "stringData", "binaryData") for text in _values(value.get(part))}
+    for text in tuple(texts):
+        with suppress(ValueError):
+            texts.add(b64decode(text, validate=True).decode("utf-8", "replace"))
+    texts |= {line.strip() for text in texts for line in text.splitlines()}
+    texts |= {json.dumps(text, ensure_ascii=escapes)[1:-1] for text in texts for escapes in (True, False)}
+    return texts - {""}
+
+
+def _values(part: Json) -> list[Json]:
+    return list(part.values()) if isinstance(part, Mapping) else []

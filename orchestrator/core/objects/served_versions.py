@@ -18,22 +18,34 @@ _PER_VERSION_FIELDS = {"validation": "schema", "subresources": "subresources"}
 _COLUMNS = "additionalPrinterColumns"
 
 
-def api_group(value: Mapping[str, Json]) -> str:
-    """Return the object's API group, which is empty for the core group."""
-    return str(value["apiVersion"]).rpartition("/")[0]
+def api_group(api_version: str) -> str:
+    """Return the API group, which is empty for the core group."""
+    return api_version.rpartition("/")[0]
 
 
-def to_served_version(value: Mapping[str, Json], group: ApiResponse | None) -> dict[str, Json]:
-    """Return the object with its group's preferred API version if its own version is not served.
+def group_versions(group: ApiResponse) -> list[str]:
+    """Return the API versions in a group's discovery response, the preferred one first."""
+    entries = (group.body.get("preferredVersion") or {}, *(group.body.get("versions") or ()))
+    return list(dict.fromkeys(entry["groupVersion"] for entry in entries if entry.get("groupVersion")))
 
-    ``group`` is the API server's discovery response for the object's API group. Only `apiVersion` is changed. If the
-    two versions have different fields, the API server rejects the unknown ones when the object is written.
+
+def served_version(api_version: str, kind: str, discovery: Mapping[str, ApiResponse]) -> str:
+    """Return ``api_version``, unless the kind is served only in other versions: then return the first of those.
+
+    ``discovery`` has the resources of each version. A group lists a version as long as any of its kinds has it. If two
+    versions have different fields, the API server rejects the unknown ones when the object is written.
     """
-    versions = [version.get("groupVersion") for version in (group.body.get("versions") or () if group else ())]
-    if not versions or value["apiVersion"] in versions:
-        return dict(value)
-    assert group is not None
-    return {**value, "apiVersion": (group.body.get("preferredVersion") or {}).get("groupVersion") or versions[0]}
+    if (own := discovery.get(api_version)) and not own.is_success and own.status != 404:
+        return api_version
+    versions = [
+        version
+        for version, response in discovery.items()
+        if api_group(version) == api_group(api_version)
+        and any(
+            entry.get("kind") == kind and "/" not in entry["name"] for entry in response.body.get("resources") or ()
+        )
+    ]
+    return versions[0] if versions and api_version not in versions else api_version
 
 
 def convert_crd_to_v1(value: Mapping[str, Json]) -> dict[str, Json]:

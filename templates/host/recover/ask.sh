@@ -27,6 +27,6 @@ fi
 # Line breaks carry no meaning in JSON, so each response becomes one line that ends with its three-digit status.
 printf %s "$requests" | while read -r method media path && IFS= read -r body; do
     printf %s "$body" | api_request "$path" --request "$method" --header "Content-Type: $media" --max-time "$seconds" \
-        --data-binary @- --write-out '%{http_code}' | tr -d '\n'
+        --data-binary @- --include --write-out '%{http_code}' | tr -d '\n' | tr '\r' '\037'
     echo
 done | fact answers

@@ -56,6 +56,8 @@ class Echo(BaseHTTPRequestHandler):
         data = text.encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(data)))
+        if status == 404:
+            self.send_header("Retry-After", "7")
         self.end_headers()
         self.wfile.write(data)
 
@@ -93,7 +95,7 @@ def expected_echo(request: ApiRequest) -> list[Any]:
 
 def test_requests_and_responses_pass_unchanged(host: FakeHost, access: ApiAccess) -> None:
     assert send(host, access) == ResponseBatch(
-        (*(ApiResponse(201, {"echo": expected_echo(request)}) for request in REQUESTS[:3]), ApiResponse(404))
+        (*(ApiResponse(201, {"echo": expected_echo(request)}) for request in REQUESTS[:3]), ApiResponse(404, {}, 7))
     )
     assert send(host, access, ()) == ResponseBatch(())
 

@@ -355,3 +355,14 @@ def test_rejection_of_a_secret_hides_its_value(error: str) -> None:
     )
     assert rejection_message(item, response) == 'Secret "a" is invalid: data[b]'
     assert "hunter2" not in repr((item, write_request(item), response))
+
+
+@pytest.mark.parametrize(
+    "message", ['webhook "w" denied the request: old value hunter1', "bad aHVudGVyIjI=", r'bad "hunter\"2"', 'hunter"2']
+)
+def test_no_message_shows_a_secret(message: str) -> None:
+    value = manifest("Secret", data={"b": "aHVudGVyIjI="})
+    item = RecoveryItem(ObjectKey("secrets", "shop", "a"), RecoveryAction.CREATE, "", value)
+    shown = rejection_message(item, ApiResponse(400, {"message": message}))
+    assert "hunter" not in shown
+    assert "aHVu" not in shown

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.served_versions import convert_crd_to_v1, to_served_version
+from orchestrator.core.objects.served_versions import convert_crd_to_v1, served_version
 
 CLAIM = {"apiVersion": "resource.k8s.io/v1beta2", "kind": "ResourceClaim"}
 
 
-def group(*versions: str) -> ApiResponse:
-    served = [{"groupVersion": f"resource.k8s.io/{version}"} for version in versions]
-    return ApiResponse(200, {"versions": served, "preferredVersion": served[0]})
+def serving(*kinds: str) -> ApiResponse:
+    return ApiResponse(200, {"resources": [{"name": f"{kind.lower()}s", "kind": kind} for kind in kinds]})
 
 
-def test_version_changes_only_if_it_is_not_served() -> None:
-    assert to_served_version(CLAIM, group("v1", "v1beta2")) == CLAIM
-    assert to_served_version(CLAIM, group("v1"))["apiVersion"] == "resource.k8s.io/v1"
-    assert to_served_version(CLAIM, ApiResponse(404)) == CLAIM
-    assert to_served_version({"apiVersion": "v1"}, None) == {"apiVersion": "v1"}
+def test_version_changes_only_if_it_does_not_serve_the_kind() -> None:
+    discovery = {"other/v1": serving("Route"), "g/v1": serving("Route", "Grant"), "g/v1beta1": serving("Grant")}
+    assert served_version("g/v1beta1", "Route", discovery) == "g/v1"
+    assert served_version("g/v1beta1", "Grant", discovery) == "g/v1beta1"
+    assert served_version("g/v1beta1", "Absent", discovery) == "g/v1beta1"
+    assert served_version("g/v2", "Route", discovery | {"g/v2": ApiResponse(503)}) == "g/v2"
 
 
 def test_crd_conversion_moves_shared_fields_into_each_version() -> None:
