@@ -1,7 +1,7 @@
 """`make bench-objects`: `recover` against `kubectl create`, and `snapshot diff` against `inspect`.
 
 `recover` and `kubectl create` create the same ConfigMaps on a real control plane on loopback, each in a namespace that
-does not exist yet.
+does not exist yet. `recover` runs twice: with `--kubeconfig`, and through a master behind an sshd on loopback.
 """
 
 from __future__ import annotations
@@ -16,8 +16,10 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from tests.e2e.loopback.recover.cluster import master_inventory
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import NAME, ControlPlane
+from tests.integration.ssh.sshd import Sshd
 from tests.support.snapshots import make_snapshot
 from tools.bench.machine import BYTECODE_ENVIRONMENT, SNAPSHOTS, describe_machine, load_average
 
@@ -57,8 +59,16 @@ def bench_recover(directory: Path) -> None:
         options = ("--kubeconfig", plane.kubeconfig, "--snapshot", snapshot, "-n", "shop", "--confirm", NAME)
         recover_s, _ = time_command(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
         recovered = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
+        plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
+        server = Sshd.make(directory / "sshd")
+        try:
+            inventory = master_inventory(plane, server, directory)
+            master_s, _ = time_command(*OURS, "recover", "-i", inventory, *options[2:])
+        finally:
+            server.stop()
     print(f"{recovered:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
     print(f"recover {recover_s:.1f} s, kubectl create {kubectl_s:.1f} s, ratio {recover_s / kubectl_s:.2f}")
+    print(f"through a master {master_s:.1f} s, with --kubeconfig {recover_s:.1f} s, ratio {master_s / recover_s:.2f}")
 
 
 def bench_diff() -> None:

@@ -25,7 +25,7 @@ from typing import Self
 from urllib.parse import urlsplit
 
 from orchestrator.adapters.local_socket import UnixHttpConnection, short_socket_path
-from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, read_api_response
+from orchestrator.core.hosts.api_calls import CONNECTIONS, ApiRequest, ApiResponse, read_api_response
 from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
 
@@ -38,7 +38,6 @@ exec 3<&-
 wait "$proxy"
 """
 _POLL_S = 0.05
-_CONNECTIONS = 6
 _KLOG_LINE = re.compile(r"[IWEF]\d{4} ")
 
 
@@ -108,7 +107,7 @@ class Kubectl:
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests over several connections, and return the responses in the order of the requests."""
         await asyncio.to_thread(self._wait_for_proxy)
-        size = math.ceil(len(requests) / _CONNECTIONS) or 1
+        size = math.ceil(len(requests) / CONNECTIONS) or 1
         batches = (requests[start : start + size] for start in range(0, len(requests), size))
         results = await asyncio.gather(*(asyncio.to_thread(self._send_batch, batch) for batch in batches))
         return tuple(response for responses in results for response in responses)
@@ -118,7 +117,7 @@ class Kubectl:
         responses: list[ApiResponse] = []
         try:
             for request in requests:
-                responses.append(self._send(connection, request))
+                responses.append(self._send(connection, request))  # noqa: PERF401 - a timeout keeps the rest
         except TimeoutError:  # Each further request would wait as long.
             timeout = self._failure(f"no response in {API_REQUEST_S:.0f} s")
             responses += [timeout] * (len(requests) - len(responses))

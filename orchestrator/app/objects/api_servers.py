@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -9,6 +10,7 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.hosts.api_calls import (
+    CONNECTIONS,
     ApiAccess,
     ApiRequest,
     ApiResponse,
@@ -43,24 +45,27 @@ class HostApiClient:
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests and return the responses in order. Raises UnreachableError."""
-        responses: list[ApiResponse] = []
-        for batch in batch_requests(requests):
-            result = await self.send_batch(batch)
-            if result.fault:
-                raise UnreachableError(f"{self.host}: {result.fault}", suggest_command("check"))
-            responses += result.responses
-        return tuple(responses)
+        slots = asyncio.Semaphore(CONNECTIONS)
+
+        async def send(batch: Sequence[ApiRequest]) -> ResponseBatch:
+            async with slots:
+                return await self.send_batch(batch)
+
+        results = await asyncio.gather(*map(send, batch_requests(requests)))
+        if fault := next((result.fault for result in results if result.fault), ""):
+            raise UnreachableError(f"{self.host}: {fault}", suggest_command("check"))
+        return tuple(response for result in results for response in result.responses)
 
     async def send_batch(self, requests: Sequence[ApiRequest]) -> ResponseBatch:
         """Send a batch of requests in one SSH call. If the call fails, the result has the reason instead of responses.
 
-        If the output is too large, each half goes through ``send_requests``, which raises UnreachableError.
+        If the output is too large, the two halves are sent one after the other.
         """
         output = await self.cluster.query(self.host, api_request_script(self.access, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
-            return ResponseBatch(
-                (*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:]))
-            )
+            first = await self.send_batch(requests[:half])
+            second = first if first.fault else await self.send_batch(requests[half:])
+            return second if second.fault else ResponseBatch((*first.responses, *second.responses))
         if output.exit_code != 0:
             return ResponseBatch(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
         return read_response_batch(output.text, len(requests))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
+from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiRequest, ApiResponse
 from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES, describe_webhook_failure
 from orchestrator.core.objects.owners import Owner, discovery_request, live_uid, owner_request
 from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryItem
@@ -20,7 +20,7 @@ from orchestrator.ports import ApiClient, Clock, Reporter
 
 Json = Any
 
-_BATCH_SIZE, _PAGE_SIZE = 200, 200
+_PAGE_SIZE = 200
 _PROGRESS_INTERVAL_S = 2.0
 
 
@@ -40,8 +40,8 @@ class LiveApi:
         If ``verb`` is given, progress is reported with that word, as in "200 of 450 objects compared".
         """
         responses: list[ApiResponse] = []
-        for start in range(0, len(requests), _BATCH_SIZE):
-            responses += await self._send_patiently(requests[start : start + _BATCH_SIZE])
+        for start in range(0, len(requests), BATCH_SIZE):
+            responses += await self._send_patiently(requests[start : start + BATCH_SIZE])
             if verb:
                 self.report_progress(len(responses), len(requests), verb)
         return responses

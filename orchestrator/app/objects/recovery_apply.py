@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from orchestrator.app.objects.live_api import LiveApi
-from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiResponse
 from orchestrator.core.objects.compare import decide_action
 from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.owners import attach_created_owners, live_uid, owner_references
@@ -29,8 +29,6 @@ from orchestrator.core.text import one_per_line, pluralize, truncate_list
 from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S, WEBHOOK_S
 from orchestrator.errors import HaltedError, NextStep, OrchestratorError, RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
-
-_BATCH_SIZE = 200
 
 
 async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutcome:
@@ -75,8 +73,8 @@ class _RecoveryWriter:
         retries: list[RecoveryItem] = []
         for _, group in groupby(items, key=write_stage):
             stage = [attach_created_owners(item, self._new_uids) for item in group]
-            for start in range(0, len(stage), _BATCH_SIZE):
-                batch = stage[start : start + _BATCH_SIZE]
+            for start in range(0, len(stage), BATCH_SIZE):
+                batch = stage[start : start + BATCH_SIZE]
                 if self.is_throttled:
                     self._failed |= {item.key: "not tried: the API server is too busy" for item in batch}
                     continue

@@ -6,6 +6,7 @@ Bodies may contain Secrets, so they are left out of every ``repr``.
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -19,7 +20,13 @@ from orchestrator.core.timeouts import API_REQUEST_S
 
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
 """Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
-_MAX_BATCH_REQUESTS, _MAX_BATCH_BYTES = 15, 1 << 20
+CONNECTIONS, BATCH_SIZE = 6, 3000
+"""How many requests are in flight at once, and how many are handed to a client together."""
+_MIN_BATCH_REQUESTS = 25
+"""A further call of the host script costs about as much as this many requests."""
+_MAX_INLINE_BYTES = 45_000
+"""Some versions of curl limit a line of their configuration to 100 KiB, and escaping can double a body."""
+_MAX_BATCH_REQUESTS, _MAX_BATCH_BYTES = 500, 1 << 20
 """The limits on the number and total size of the requests that one call of the host script forwards."""
 _RETRY_AFTER = re.compile(r"\x1fretry-after: *([0-9]+)", re.IGNORECASE)
 
@@ -99,15 +106,16 @@ class ResponseBatch:
 
 
 def batch_requests(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
-    """Split requests into batches that are small enough for one call of the host script."""
-    batch: list[ApiRequest] = []
+    """Split requests into batches for the host script, which can be sent at the same time."""
+    most = min(_MAX_BATCH_REQUESTS, max(_MIN_BATCH_REQUESTS, math.ceil(len(requests) / CONNECTIONS)))
+    batch, batch_bytes = list[ApiRequest](), 0
     for request in requests:
-        if len(batch) == _MAX_BATCH_REQUESTS or (
-            batch and sum(len(queued.text) for queued in (*batch, request)) > _MAX_BATCH_BYTES
-        ):
+        size = len(request.text)
+        if len(batch) == most or (batch and batch_bytes + size > _MAX_BATCH_BYTES):
             yield batch
-            batch = []
+            batch, batch_bytes = [], 0
         batch.append(request)
+        batch_bytes += size
     if batch:
         yield batch
 
@@ -119,6 +127,7 @@ def api_request_script(access: ApiAccess, requests: Sequence[ApiRequest]) -> Scr
         "addresses": " ".join(access.addresses),
         "kubeconfig": access.kubeconfig,
         "seconds": str(int(API_REQUEST_S)),
+        "bodies": "large" if any(len(request.text) > _MAX_INLINE_BYTES for request in requests) else "small",
         "requests": "".join(
             f"{request.method} {request.media} {request.path}\n{request.text}\n" for request in requests
         ),

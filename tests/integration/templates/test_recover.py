@@ -100,13 +100,21 @@ def test_requests_and_responses_pass_unchanged(host: FakeHost, access: ApiAccess
     assert send(host, access, ()) == ResponseBatch(())
 
 
-def test_secrets_are_never_passed_as_arguments(host: FakeHost, access: ApiAccess) -> None:
-    """Every user of a host can read the arguments of its processes."""
-    for name in ("curl", "tr"):
+@pytest.mark.parametrize("is_old", [False, True])
+def test_secrets_are_never_passed_as_arguments(host: FakeHost, access: ApiAccess, is_old: bool) -> None:
+    """Every user of a host can read the arguments of its processes. Only an old curl is started for each request."""
+    refusal = 'case "$*" in *--connect-to*) exit 2 ;; esac; ' if is_old else ""
+    host.program("curl", f'{refusal}exec /usr/bin/curl "$@"')
+    for name in ("sed", "tr"):
         host.program(name, f'exec /usr/bin/{name} "$@"')
-    assert len(send(host, access).responses) == len(REQUESTS)
-    assert sum("--request POST" in call for call in host.calls) == 1
+    assert send(host, access).responses[1].body == {"echo": expected_echo(REQUESTS[1])}
+    assert any("--request POST" in call for call in host.calls) == is_old
     assert "c2VjcmV0" not in "".join(host.calls)
+
+
+def test_large_body_passes_unchanged(host: FakeHost, access: ApiAccess) -> None:
+    request = ApiRequest("POST", "/large", {"text": "x" * 110_000})
+    assert send(host, access, (request,)).responses[0].body == {"echo": expected_echo(request)}
 
 
 def test_missing_kubeconfig_and_unresponsive_server_are_reported(

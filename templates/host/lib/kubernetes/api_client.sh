@@ -23,15 +23,18 @@ prepare_login() { # Writes the files that api_request needs. Prints the reason i
     fi
     curl_credentials >>"$folder/curl"
 }
-api_request() { # PATH [CURL_OPTION...]: prints the response.
-    path=$1
-    shift
+locate_api() { # Sets `server` to the name for URLs, and `target` to the address to connect to.
     # The server's certificate is valid for the name in the kubeconfig, but the connection goes to this host.
     read -r server <"$folder/server"
     server=${server#*://} # HOST[:PORT][/PATH]
     # only HOST; an IPv6 address keeps its brackets
     case $server in \[*) server=${server%%]*}] ;; *) server=${server%%[:/]*} ;; esac
     case $address in *:*) target=[$address] ;; *) target=$address ;; esac # An IPv6 address needs brackets.
+}
+api_request() { # PATH [CURL_OPTION...]: prints the response.
+    path=$1
+    shift
+    locate_api
     set -- --silent --globoff --noproxy '*' --user-agent orchestrator --max-time 10 --config "$folder/curl" "$@" \
         "https://$server:$port$path"
     curl -q --connect-to "::$target:$port" "$@"

@@ -16,9 +16,9 @@ import pytest
 
 from orchestrator.kubernetes.fields import CBOR_PREFIX
 from tests.e2e.lab.laptop import FinishedCommand
-from tests.e2e.loopback.recover.cluster import WORKFLOW, changes, create, get, orchestrator
+from tests.e2e.loopback.recover.cluster import WORKFLOW, changes, create, get, master_inventory, orchestrator
 from tests.e2e.real.loopback import MANIFESTS, NAME, ControlPlane
-from tests.integration.ssh.sshd import Sshd, login_name
+from tests.integration.ssh.sshd import Sshd
 from tests.support.ports import free_ports
 from tests.support.watching import started, wait_until
 
@@ -313,7 +313,7 @@ def test_recover_over_ssh_uses_api_server_of_master(plane: ControlPlane, tmp_pat
     plane.kubectl("delete", "crd/widgets.example.com")
     server = Sshd.make(tmp_path / "sshd")
     try:
-        inventory = _inventory(plane, server, tmp_path)
+        inventory = master_inventory(plane, server, tmp_path)
         words = ("recover", "-i", inventory, "--snapshot", plane.folder / "snapshot.db", "-n", "shop")
         ended = orchestrator(plane, *words, "--confirm", NAME)
         shown = orchestrator(plane, "snapshot", "get", plane.folder / "snapshot.db", "cm/prices", "-i", inventory)
@@ -327,31 +327,3 @@ def test_recover_over_ssh_uses_api_server_of_master(plane: ControlPlane, tmp_pat
     crd_objects = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
     assert {key for key in remaining if not _has_generated_name(key)} == crd_objects, remaining
     assert all(remaining[key] == {"another object of that name"} for key in crd_objects)
-
-
-def _inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
-    """Write an inventory with this machine as a kubeadm master, whose manifest gives the API port and the keys."""
-    (folder / "manifests").mkdir()
-    keys = f"--encryption-provider-config={plane.folder}/encryption.yml"
-    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", keys]}
-    metadata = {"name": "kube-apiserver", "namespace": "kube-system"}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
-    (folder / "manifests" / "kube-apiserver.yaml").write_text(json.dumps(pod))
-    master = {
-        "address": "127.0.0.1",
-        "port": server.port,
-        "user": login_name(),
-        "key": str(server.key),
-        "known_hosts": [str(server.known_hosts)],
-        "config": "none",
-        "paths": {
-            "state": str(folder / "state"),
-            "manifests": str(folder / "manifests"),
-            "kubeconfig": str(plane.kubeconfig),
-        },
-    }
-    path = folder / "shop-1.yml"
-    path.write_text(
-        json.dumps({"format": 1, "cluster": NAME, "distribution": "kubeadm", "masters": {"hosts": {"m1": master}}})
-    )
-    return path
