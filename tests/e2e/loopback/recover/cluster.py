@@ -95,8 +95,8 @@ def _comparable(value: dict[str, Any]) -> dict[str, Any]:
 def master_inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
     """Write an inventory with this machine as a kubeadm master, whose manifest gives the API port and the keys."""
     (folder / "manifests").mkdir()
-    keys = f"--encryption-provider-config={plane.folder}/encryption.yml"
-    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", keys]}
+    keys = [f"--encryption-provider-config={path}" for path in plane.folder.glob("encryption.yml")]
+    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", *keys]}
     metadata = {"name": "kube-apiserver", "namespace": "kube-system"}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
     (folder / "manifests" / "kube-apiserver.yaml").write_text(json.dumps(pod))
