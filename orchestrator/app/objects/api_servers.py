@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -9,6 +10,7 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.hosts.api_calls import (
+    CONNECTIONS,
     ApiAccess,
     ApiRequest,
     ApiResponse,
@@ -17,9 +19,16 @@ from orchestrator.core.hosts.api_calls import (
     batch_requests,
     read_response_batch,
 )
+from orchestrator.core.hosts.completion import admin_kubeconfigs
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import UnreachableError, suggest_command
+
+_MAY_DO_EVERYTHING = ApiRequest(
+    "POST",
+    "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+    {"spec": {"resourceAttributes": {"verb": "*", "group": "*", "resource": "*"}}},
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,36 +45,39 @@ class HostApiClient:
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests and return the responses in order. Raises UnreachableError."""
-        responses: list[ApiResponse] = []
-        for batch in batch_requests(requests):
-            result = await self.send_batch(batch)
-            if result.fault:
-                raise UnreachableError(f"{self.host}: {result.fault}", suggest_command("check"))
-            responses += result.responses
-        return tuple(responses)
+        slots = asyncio.Semaphore(CONNECTIONS)
+
+        async def send(batch: Sequence[ApiRequest]) -> ResponseBatch:
+            async with slots:
+                return await self.send_batch(batch)
+
+        results = await asyncio.gather(*map(send, batch_requests(requests)))
+        if fault := next((result.fault for result in results if result.fault), ""):
+            raise UnreachableError(f"{self.host}: {fault}", suggest_command("check"))
+        return tuple(response for result in results for response in result.responses)
 
     async def send_batch(self, requests: Sequence[ApiRequest]) -> ResponseBatch:
         """Send a batch of requests in one SSH call. If the call fails, the result has the reason instead of responses.
 
-        If the output is too large, each half goes through ``send_requests``, which raises UnreachableError.
+        If the output is too large, the two halves are sent one after the other.
         """
         output = await self.cluster.query(self.host, api_request_script(self.access, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
-            return ResponseBatch(
-                (*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:]))
-            )
+            first = await self.send_batch(requests[:half])
+            second = first if first.fault else await self.send_batch(requests[half:])
+            return second if second.fault else ResponseBatch((*first.responses, *second.responses))
         if output.exit_code != 0:
             return ResponseBatch(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
         return read_response_batch(output.text, len(requests))
 
 
 async def find_ready_api_server(session: Session) -> HostApiClient:
-    """Return a client for the first host whose API server is ready.
+    """Return a client for the first host whose API server is ready, preferably with a login that may do everything.
 
     Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
     server is ready.
     """
-    # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
+    # The completed inventory may name the controller-manager's kubeconfig, which lacks write access.
     declared = {host.name: host for host in session.inventory.hosts_to_stop}
     cluster = await session.cluster()
     observation = await cluster.observe(
@@ -73,18 +85,32 @@ async def find_ready_api_server(session: Session) -> HostApiClient:
     )
     refusals.refuse_claimed(observation)
     faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
+    restricted: list[HostApiClient] = []
     for name, facts in observation.facts_by_host.items():
         if not facts.api.is_installed:
             continue
         host = declared[name]
-        client = HostApiClient(
-            cluster, name, ApiAccess(facts.api.port, api_addresses(host, facts), host.paths.kubeconfig)
-        )
-        result = await client.send_batch((ApiRequest("GET", "/readyz"),))
-        if not result.fault and result.responses[0].is_success:
-            return client
-        faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.responses[0].message}'}")
+        for kubeconfig in admin_kubeconfigs(host):
+            client = HostApiClient(cluster, name, ApiAccess(facts.api.port, api_addresses(host, facts), kubeconfig))
+            result = await client.send_batch((ApiRequest("GET", "/readyz"), _MAY_DO_EVERYTHING))
+            is_first = kubeconfig == host.paths.kubeconfig
+            if result.fault or not result.responses[0].is_success:
+                if is_first:
+                    reason = result.fault or f"its API server is not ready: {result.responses[0].message}"
+                    faults.append(f"{name}: {reason}")
+            elif _is_allowed(result.responses[1]):
+                if not is_first:
+                    session.warn(f"{name}: using {kubeconfig}, because {host.paths.kubeconfig} gives no full access")
+                return client
+            elif is_first:
+                restricted.append(client)
+    if restricted:
+        return restricted[0]
     cluster.require_masters_connected()
     raise UnreachableError(
         f"no API server responds: {'; '.join(faults) or 'no host has one'}", suggest_command("check")
     )
+
+
+def _is_allowed(review: ApiResponse) -> bool:
+    return review.is_success and bool((review.body.get("status") or {}).get("allowed"))

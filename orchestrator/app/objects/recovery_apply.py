@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from orchestrator.app.objects.live_api import LiveApi
-from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiResponse
 from orchestrator.core.objects.compare import decide_action
 from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.owners import attach_created_owners, live_uid, owner_references
@@ -30,8 +30,6 @@ from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S, WEB
 from orchestrator.errors import HaltedError, NextStep, OrchestratorError, RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
-_BATCH_SIZE = 200
-
 
 async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutcome:
     """Write the items in order, and retry those whose dependencies or admission webhooks are not ready yet."""
@@ -39,7 +37,7 @@ async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutco
     webhook_timeout_s = WEBHOOK_S if any(runs_pods(item.value) for item in pending) else DEPENDENCY_WAIT_S
     pending = await writer.write_all(pending)
     started_s = live.clock.monotonic()
-    while pending or writer.has_pending_patches():
+    while not writer.is_throttled and (pending or writer.has_pending_patches()):
         if live.clock.monotonic() - started_s > (webhook_timeout_s if writer.waits_for_webhook else DEPENDENCY_WAIT_S):
             break
         await live.clock.sleep(DEPENDENCY_POLL_S)
@@ -54,11 +52,14 @@ class _RecoveryWriter:
     Attributes:
         total: The number of objects to write.
         waits_for_webhook: Whether a request of the latest round failed because an admission webhook is down.
+        is_throttled: Whether the API server stayed too busy for a write. Nothing more is written then, because a
+            workload would start without the objects that come before it.
     """
 
     live: LiveApi
     total: int
     waits_for_webhook: bool = False
+    is_throttled: bool = False
     _written: int = 0
     _new_uids: dict[str, str] = field(default_factory=dict)  # maps a UID in the snapshot to the new live UID
     # The objects that are written, but still lack their owner references or their `managedFields`.
@@ -72,8 +73,11 @@ class _RecoveryWriter:
         retries: list[RecoveryItem] = []
         for _, group in groupby(items, key=write_stage):
             stage = [attach_created_owners(item, self._new_uids) for item in group]
-            for start in range(0, len(stage), _BATCH_SIZE):
-                batch = stage[start : start + _BATCH_SIZE]
+            for start in range(0, len(stage), BATCH_SIZE):
+                batch = stage[start : start + BATCH_SIZE]
+                if self.is_throttled:
+                    self._failed |= {item.key: "not tried: the API server is too busy" for item in batch}
+                    continue
                 for item, response in zip(
                     batch, await self.live.send_batched([write_request(item) for item in batch]), strict=True
                 ):
@@ -99,6 +103,7 @@ class _RecoveryWriter:
                 self._incomplete[item.key] = item
             return None
         self._failed[item.key] = await self.live.explain_rejection(item, response)
+        self.is_throttled |= response.status == 429
         if amended := without_rejected_address(item, response):
             self._remarks[item.key] = amended.reason
             return amended
