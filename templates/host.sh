@@ -153,7 +153,8 @@ start_actions() {
 run_in_unit() { # UNIT COMMAND... systemd before 236 has no --collect, and keeps listing a failed unit.
     unit=$1
     shift
-    set -- --quiet --property=KillMode=process "--unit=$unit" "$@"
+    # A unit would get systemd's PATH. With ours, an action finds the programs that the queries found.
+    set -- --quiet --property=KillMode=process "--setenv=PATH=$PATH" "--unit=$unit" "$@"
     systemd-run --collect "$@" 2>/dev/null || systemd-run "$@"
 }
 

@@ -24,7 +24,9 @@ from orchestrator.errors import UsageError
 def schedule(
     inventory: options.Inventory,
     every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 15m, 6h or 1d.")] = "6h",
-    on: Annotated[int, typer.Option("--on", metavar="N", min=1, help="How many masters take backups.")] = 2,
+    on: Annotated[
+        int | None, typer.Option("--on", metavar="N", min=1, help="How many masters take backups; by default up to 2.")
+    ] = None,
     keep: Annotated[
         int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
     ] = 28,

@@ -28,7 +28,15 @@ def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
         return "kublr"
     if kubeadm.member.config is None:
         raise RefusedError(_no_member_message(kubeadm))
-    return "systemd" if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service") else "kubeadm"
+    return "systemd" if _runs_as_units(facts_by_distro["systemd"], kubeadm) else "kubeadm"
+
+
+def _runs_as_units(systemd: HostFacts, kubeadm: HostFacts) -> bool:
+    """Return whether units run etcd and the API server. A stopped unit beside a static pod is only a leftover."""
+    unit = "kube-apiserver.service"
+    if systemd.member.config is None or not _has_unit(systemd, unit):
+        return False
+    return systemd.machine.units[unit] == "active" or not manifest_names(kubeadm.pods, ControlPlaneComponent.API_SERVER)
 
 
 def describe_etcd_setup(distribution: str, facts: HostFacts) -> str:

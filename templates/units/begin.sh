@@ -3,7 +3,7 @@
 #   last   the name of the file there that records the result of the latest attempt
 umask 077
 export LC_ALL=C
-echo() { printf '%s\n' "$*"; } # dash's builtin turns \n in a value into a newline.
+{{ prelude }}
 state='{{ state }}' folder='{{ folder }}' cluster='{{ cluster }}'
 {% include "host/lib/run/is_trusted.sh" %}
 is_private "$folder" >&2 || exit 1

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Sequence
 
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.script_header import SAFE_ECHO, shell_assignments
+from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.core.runs.markers import QUERY_SEPARATOR
 
 STDIN_SHELL_ARGV = ("sh", "-s")
@@ -26,12 +26,6 @@ START_MARKER = "orchestrator: it runs\n"
 Any output before the marker comes from the login scripts or is a warning from sudo.
 """
 
-_USE_GNU_SYNC = 'if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi\n'
-"""Shell code that makes `sync` run GNU's version, which Ubuntu installs as `gnusync`.
-
-The `sync` of uutils (the Rust coreutils) flushes all disks even if given a file, and its `--data` ignores errors.
-"""
-
 
 def query_argv_and_stdin(command: Command) -> tuple[tuple[str, ...], bytes]:
     """Return the command line and the standard input for running a query.
@@ -41,7 +35,7 @@ def query_argv_and_stdin(command: Command) -> tuple[tuple[str, ...], bytes]:
     """
     timeout_argv = ("timeout", "-k", "5", str(math.ceil(command.timeout_s) + 1))
     if command.script:
-        text = f"export LC_ALL=C\n{SAFE_ECHO}{_USE_GNU_SYNC}{shell_assignments(command.values)}{command.script}"
+        text = f"export LC_ALL=C\n{COMMAND_FIXES}{shell_assignments(command.values)}{command.script}"
         return (*timeout_argv, "sh", "-s", "--", *command.argv[1:]), wrap_script(text)
     return (*timeout_argv, "env", "LC_ALL=C", *command.argv), b""
 
@@ -77,7 +71,7 @@ def wrap_streaming_script(text: str) -> bytes:
     The shell prints the start marker after it has read the whole script. Once the caller has seen the marker, anything
     else that it sends goes to the script's standard input.
     """
-    return f"{{\n{_PRINT_START_MARKER}{text}\nexit\n}}\n".encode()
+    return f"{{\n{_PRINT_START_MARKER}{COMPLETE_PATH}{text}\nexit\n}}\n".encode()
 
 
 def wrap_script(text: str) -> bytes:
@@ -86,7 +80,7 @@ def wrap_script(text: str) -> bytes:
     The script is wrapped in one compound command. As a result, a truncated script does not run at all, and the script's
     commands cannot consume the rest of the script as their input.
     """
-    return f"{{\n:\n{text}\n}} </dev/null\n".encode()
+    return f"{{\n{COMPLETE_PATH}{text}\n}} </dev/null\n".encode()
 
 
 def format_function_call(function: str, *values: object) -> str:
@@ -103,7 +97,6 @@ def action_script(command: Command) -> str:
     """
     if command.script:
         return (
-            f"{SAFE_ECHO}{_USE_GNU_SYNC}{shell_assignments(command.values)}set -- "
-            f"{shlex.join(command.argv[1:])}\n{command.script}"
+            f"{COMMAND_FIXES}{shell_assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
         )
     return f"umask 022\nexec {shlex.join(command.argv)}"

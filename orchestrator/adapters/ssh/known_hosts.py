@@ -173,16 +173,34 @@ class HostKeyCheck(asyncssh.SSHClient):
         endpoint = self._endpoint
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
-        if endpoint.via:
-            scan = f"ssh {endpoint.via.address} {scan}"
         if endpoint.proxy_command or endpoint.settings.host_key_alias:  # ssh-keyscan supports neither
-            config = ("-F", *endpoint.configs) if endpoint.configs != default_configs() else ()
-            login = ("-p", str(endpoint.port), *(("-l", endpoint.user) if endpoint.user else ()), endpoint.address)
-            scan = shlex.join(("ssh", *config, "-o", "StrictHostKeyChecking=ask", *login, "true"))
+            scan = shlex.join((*_ssh_argv(endpoint, "-o", "StrictHostKeyChecking=ask"), "true"))
+        elif endpoint.via:  # a bastion may forward connections, but run no ssh-keyscan
+            scan = shlex.join((*_ssh_argv(endpoint, "-o", "StrictHostKeyChecking=accept-new"), "true"))
         return (
             "compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console, then add it:"
             f" {scan}"
         )
+
+
+def _ssh_argv(endpoint: Endpoint, *options: str) -> tuple[str, ...]:
+    """Return the `ssh` command that takes our route to the endpoint, with the settings that only the inventory has."""
+    argv = ["ssh"]
+    if endpoint.configs != default_configs():
+        argv += ["-F", *(endpoint.configs or ("/dev/null",))]
+    argv += [*options, "-p", str(endpoint.port)]
+    if endpoint.user:
+        argv += ["-l", endpoint.user]
+    if endpoint.required_key:
+        argv += ["-i", endpoint.required_key]
+    settings = endpoint.settings
+    if len(endpoint.known_hosts) > len((*settings.user_known_hosts_file, *settings.global_known_hosts_file)):
+        files = " ".join(f'"{path}"' for path in endpoint.known_hosts)
+        argv += ["-o", f"UserKnownHostsFile={files}".replace("%", "%%")]
+    if endpoint.via:  # -J cannot name a bastion's key
+        forward = _ssh_argv(endpoint.via, "-W", f"[{settings.hostname}]:{endpoint.port}")
+        argv += ["-o", f"ProxyCommand={shlex.join(forward)}".replace("%", "%%")]
+    return (*argv, endpoint.address)
 
 
 class _KnownHosts:

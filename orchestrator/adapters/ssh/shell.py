@@ -67,7 +67,7 @@ fi
 _PROMPT = b"orchestrator-password:"
 _CHECK_PASSWORD = f"env LC_ALL=C sudo -k -S -p {_PROMPT.decode()} sh -c exit"
 
-_NO_RIGHTS = re.compile(r"not in the sudoers|not allowed to|may not run")
+_NO_RIGHTS = re.compile(r"not in the sudoers|not allowed to|may not run|I'm afraid I can't do that")
 """Matches the errors of sudo and sudo-rs when the password was right, but the user may not run the command."""
 _WRONG_PASSWORD = re.compile(r"incorrect (password|authentication)|Authentication failed")
 """Matches the errors of sudo and sudo-rs when the password was wrong."""

@@ -504,7 +504,7 @@ async def _salvage_member(
     etcd = facts.member.config
     assert etcd is not None
     async with remote_snapshot_job(cluster, facts, run) as job:
-        values = salvage_values(candidate, etcd, await job.stage_etcd(etcd, local_binary))
+        values = salvage_values(candidate, etcd, await job.stage_etcd(etcd, facts.kubelet.runtime, local_binary))
         await job.run_step(
             SALVAGE_STEP, Script(file=step_script(SALVAGE_STEP), values=values, timeout_s=timeouts.COPY_S)
         )

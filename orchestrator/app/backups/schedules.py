@@ -117,7 +117,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     templates = read_templates()
     desired: dict[str, dict[str, str]] = {name: {} for name in masters}
     if terms:
-        if terms.master_count > len(masters):
+        if terms.master_count and terms.master_count > len(masters):
             raise UsageError(f"--on {terms.master_count}: the inventory has {len(masters)} masters")
         desired = render_schedule_files(
             cluster.inventory, observation.facts_by_host, cluster.distro, cluster.scripts, templates, terms

@@ -141,7 +141,7 @@ async def _replay_on_master(
 ) -> RealReplay:
     assert facts.member.config is not None
     async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock)) as job:
-        binary = await job.stage_etcd(facts.member.config, local_binary)
+        binary = await job.stage_etcd(facts.member.config, facts.kubelet.runtime, local_binary)
         has_gzip = (await job.remote.query(Command(("sh", "-c", "command -v gzip")))).exit_code == 0
         for name, remote_name in ((_DATABASE, "safety.db"), (_WAL, "safety.db.wal")):
             await job.upload(

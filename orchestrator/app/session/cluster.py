@@ -12,7 +12,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import stop_on_signals
-from orchestrator.core.hosts.completion import complete_inventory
+from orchestrator.core.hosts.completion import complete_inventory, overruled_runtime_warnings
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
@@ -123,6 +123,8 @@ class Cluster:
         )
         if all_must_answer:
             observation.require_reachable(self.inventory)
+        for warning in overruled_runtime_warnings(self.inventory, observation.facts_by_host):
+            self.reporter.note(f"warning: {warning}")
         self.inventory = complete_inventory(self.inventory, observation.facts_by_host, {})
         unclaimed = {
             name for name, facts in observation.facts_by_host.items() if not (facts.markers.claim or facts.markers.hold)

@@ -63,7 +63,7 @@ class RemoteSnapshotJob:
             raise SnapshotJobError(f"the snapshot failed: {outcome.last_line}")
         return outcome.log
 
-    async def stage_etcd(self, etcd: EtcdConfig, local_binary: Path | None) -> str:
+    async def stage_etcd(self, etcd: EtcdConfig, runtime: str, local_binary: Path | None) -> str:
         """Make an etcd binary available on the master, and return its path.
 
         Upload ``local_binary`` if it is given. Otherwise use the installed binary, or copy the one in etcd's image.
@@ -73,7 +73,7 @@ class RemoteSnapshotJob:
         binary = f"{self.directory}/etcd"
         if local_binary:
             await self.upload(local_binary, "etcd")
-        values = etcd_binary_values(etcd, binary, is_supplied=bool(local_binary))
+        values = etcd_binary_values(etcd, runtime, binary, is_supplied=bool(local_binary))
         await self.run_step(
             _STAGE_ETCD, Script(file=step_script(_STAGE_ETCD), values={**values}, timeout_s=timeouts.COPY_S)
         )

@@ -18,10 +18,11 @@ from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.model.script_header import shell_assignments
+from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.errors import RefusedError, UsageError
 
 _UNIT_SECONDS = {"m": 60, "h": 3600, "d": 86400}
+_DEFAULT_MASTER_COUNT = 2
 _DAY_S = 86400
 _WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
@@ -42,6 +43,7 @@ class ScheduleSettings:
 
     Attributes:
         period_s: The time between two backups on one master.
+        master_count: How many masters take backups, or None for two, or the only one.
         keep: How many backups to keep, or None for no limit.
         keep_days: For how many days to keep backups, or None for no limit.
         on_failure: The systemd unit to start if a backup fails. It may be empty.
@@ -51,7 +53,7 @@ class ScheduleSettings:
     """
 
     period_s: int
-    master_count: int
+    master_count: int | None
     directory: str
     keep: int | None = None
     keep_days: int | None = None
@@ -155,7 +157,7 @@ def render_schedule_files(
 
     The masters' backup times are spread evenly over the period. Masters that take no backups get no files.
     """
-    chosen = inventory.masters[: settings.master_count]
+    chosen = inventory.masters[: settings.master_count or _DEFAULT_MASTER_COUNT]
     files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
     for index, host in enumerate(chosen):
         cluster, facts, offset_s = inventory.cluster, facts_by_host[host.name], index * settings.period_s // len(chosen)
@@ -183,6 +185,7 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
     paths = schedule_file_paths(host, cluster)
     return {
         "format": SCHEDULE_FORMAT if settings.wal else 1,
+        "prelude": (COMPLETE_PATH + COMMAND_FIXES).rstrip("\n"),
         "cluster": cluster,
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, node_name
 from orchestrator.core.hosts.network import is_loopback
-from orchestrator.core.inventory.declared import Paths
+from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
 
@@ -31,7 +31,7 @@ def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFac
         facts = facts_by_host.get(host.name) or HostFacts(host.name)
         updates = {
             "node": _find_node_name(host, facts, nodes, nodes_by_address),
-            "units": host.units.model_copy(update={"runtime": runtime_unit(host, facts)}),
+            "units": _with_runtime(host.units, runtime_unit(host, facts)),
             "paths": host.paths.model_copy(
                 update={"kubeconfig": find_kubeconfig(host, facts) or host.paths.kubeconfig}
             ),
@@ -51,10 +51,29 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
         planned_host, facts = planned_hosts.get(host.name, host), facts_by_host.get(host.name) or HostFacts(host.name)
         # A hold means that an unfinished restore keeps the host's units stopped. Use the planned runtime in that case.
         shows_runtime = facts.kubelet.runtime and not facts.markers.hold
-        units = host.units if shows_runtime else host.units.model_copy(update={"runtime": planned_host.units.runtime})
+        units = host.units if shows_runtime else _with_runtime(host.units, planned_host.units.runtime)
         node = host.node if is_node_name_known(host, facts) else planned_host.node
         hosts.append(host.model_copy(update={"node": node, "units": units}))
     return inventory.model_copy(update={"hosts": tuple(hosts)})
+
+
+def _with_runtime(units: Units, runtime: str) -> Units:
+    """Return the units with this runtime, which does not count as set by the operator unless it was before."""
+    return Units.model_construct(set(units.model_fields_set), **{**dict(units), "runtime": runtime})
+
+
+def overruled_runtime_warnings(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[str, ...]:
+    """Return a warning for each `units.runtime` that the operator has set, but that hosts contradict."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for host in inventory.hosts:
+        if "runtime" in host.units.model_fields_set and (facts := facts_by_host.get(host.name)):
+            names.setdefault((host.units.runtime, runtime_unit(host, facts)), []).append(host.name)
+    return tuple(
+        f"`units.runtime` is {declared}, but {found} runs the pods of {', '.join(hosts)}: using {found}; "
+        "correct or remove the setting"
+        for (declared, found), hosts in names.items()
+        if declared != found and {declared, found} != {"cri-o", "crio"}  # one unit has both names
+    )
 
 
 def runtime_unit(host: Host, facts: HostFacts) -> str:

@@ -54,12 +54,12 @@ def qualified_image_name(image: str) -> str:
     return name if ":" in posixpath.basename(name) else f"{name}:latest"
 
 
-def etcd_binary_values(etcd: EtcdConfig, binary_path: str, *, is_supplied: bool) -> dict[str, str]:
+def etcd_binary_values(etcd: EtcdConfig, runtime: str, binary_path: str, *, is_supplied: bool) -> dict[str, str]:
     """Return the values for the script `stage/etcd.sh`, which copies the member's etcd binary to ``binary_path``.
 
     ``is_supplied`` is true if the operator's own binary has been uploaded to that path, so the script only tests it.
     """
-    names = {"image": etcd.image, "full_image": qualified_image_name(etcd.image)}
+    names = {"image": etcd.image, "full_image": qualified_image_name(etcd.image), "runtime": runtime}
     return {**names, "member": etcd.member_path, "program": binary_path, "brought": "yes" if is_supplied else ""}
 
 

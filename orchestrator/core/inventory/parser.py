@@ -12,7 +12,7 @@ from typing import Protocol
 
 from pydantic import ValidationError
 
-from orchestrator.core.inventory.declared import InventoryDocument
+from orchestrator.core.inventory.declared import InventoryDocument, Units
 from orchestrator.core.inventory.document import (
     Fault,
     MarkedDocument,
@@ -112,11 +112,12 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
 def _resolve_host(entry: _HostEntry, units: Mapping[str, str]) -> Host:
     node = entry.settings.get("node") or entry.name
     identity = {"name": entry.name, "role": _GROUPS[entry.group], "node": node}
-    host = Host.model_validate({**_deep_merge({"units": units} if units else {}, entry.settings), **identity})
-    if host.units.runtime.endswith(".service"):  # the runtime is recognized by its bare name
-        bare_units = host.units.model_copy(update={"runtime": host.units.runtime.removesuffix(".service")})
-        return host.model_copy(update={"units": bare_units})
-    return host
+    host = Host.model_validate({**entry.settings, **identity})
+    declared = host.units.model_dump(exclude_unset=True)
+    if "runtime" in declared:  # the runtime is recognized by its bare name
+        declared["runtime"] = host.units.runtime.removesuffix(".service")
+    # Only what the operator wrote counts as set: a host may overrule a default without a warning.
+    return host.model_copy(update={"units": Units.model_construct(set(declared), **{**units, **declared})})
 
 
 def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> Iterator[Fault]:

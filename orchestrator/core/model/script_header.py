@@ -70,9 +70,22 @@ def bind_values(file: str, text: str, values: ScriptValues) -> tuple[dict[str, s
     return variables, items
 
 
-SAFE_ECHO = """echo() { printf '%s\\n' "$*"; }\n"""
-"""A shell function that replaces `echo`. The `echo` of dash turns a backslash and an `n` in a value into a newline, so
-a crafted name could add lines to a file."""
+_SYSTEM_DIRECTORIES = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
+COMPLETE_PATH = f'case $PATH in *:{_SYSTEM_DIRECTORIES}) ;; *) export PATH="$PATH:{_SYSTEM_DIRECTORIES}" ;; esac\n'
+"""A shell line that appends the directories that systemd gives its services, but that a login or sudo may leave out.
+
+Red Hat's sudo omits /usr/local/bin, where containerd's archive and kubespray put `ctr`.
+"""
+
+COMMAND_FIXES = """echo() { printf '%s\\n' "$*"; }
+if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi
+"""
+"""Shell functions that replace two commands in every script.
+
+The `echo` of dash turns a backslash and an `n` in a value into a newline, so a crafted name could add lines to a file.
+The `sync` of uutils (the Rust coreutils) flushes all disks even if given a file, and its `--data` ignores errors;
+Ubuntu installs GNU's as `gnusync`.
+"""
 
 
 def shell_assignments(values: Mapping[str, str]) -> str:

@@ -103,6 +103,7 @@ class ManualStrategy:
                 undo="remove the copy",
             )
         tool = self._host_tool(master)
+        image = {"full_image": qualified_image_name(tool.path), "runtime": master.facts.kubelet.runtime}
         return script_step(
             StepName.STAGE_TOOL,
             master,
@@ -111,7 +112,7 @@ class ManualStrategy:
                 "place": tool.place.value,
                 "path": tool.path,
                 "version": tool.version,
-                **({"full_image": qualified_image_name(tool.path)} if tool.place is ToolLocation.IMAGE else {}),
+                **(image if tool.place is ToolLocation.IMAGE else {}),
                 "member": master.etcd.member_path,
                 "copy": master.tool_path,
             },

@@ -124,7 +124,9 @@ class RejoinPlanner:
             StepName.STAGE_ETCD,
             self.failed,
             "check that it runs here" if self.etcd_binary else f"copy the etcd binary from the image {etcd.image}",
-            etcd_binary_values(etcd, self.failed.etcd_binary, is_supplied=bool(self.etcd_binary)),
+            etcd_binary_values(
+                etcd, self.failed.facts.kubelet.runtime, self.failed.etcd_binary, is_supplied=bool(self.etcd_binary)
+            ),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
             undo="remove the copy",

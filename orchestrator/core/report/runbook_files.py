@@ -18,7 +18,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
-from orchestrator.core.model.script_header import SAFE_ECHO, shell_assignments
+from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
 RUNBOOK_DIRECTORY = "by-hand"
@@ -67,7 +67,8 @@ def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
     lines += ['*) echo "name one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
     lines += [f"run={plan.run} plan={plan.sha256}", "umask 077", f"folder=$state/$run/{RUNBOOK_DIRECTORY}"]
     texts = {name: templates[template] for name, template in _TOOLS.items()}
-    texts |= {"functions.sh": "\n".join(templates[name] for name in FUNCTION_TEMPLATES), "echo.sh": SAFE_ECHO}
+    functions = COMPLETE_PATH + "\n".join(templates[name] for name in FUNCTION_TEMPLATES)
+    texts |= {"functions.sh": functions, "echo.sh": COMMAND_FIXES}
     texts |= {f"scripts/{name}": text for name, text in plan.files.items()}
     lines += [templates["by-hand/guard.sh"].rstrip("\n"), _mkdir_command(texts), 'cd "$folder" || return 1']
     lines += [_write_command(name, text) for name, text in texts.items()]

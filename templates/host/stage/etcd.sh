@@ -1,5 +1,5 @@
 # Copies the etcd binary into the run's directory, from its running container or else from its image.
-# values: image program [full_image] [member] [brought]
+# values: image program [full_image] [runtime] [member] [brought]
 #   program      where the copy goes
 #   full_image   the image's name with registry and tag
 #   brought      not empty if the laptop has already uploaded the binary to PROGRAM

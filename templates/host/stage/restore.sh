@@ -75,7 +75,9 @@ chmod "$mode" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder t
 if [ "$label" != '?' ]; then
     chcon -R "$label" "$member" ${wal:+"$wal.part"} || give_up "cannot label the folder $label"
 fi
-find "$staged.part" ${wal:+"$wal.part"} -exec sync {} + || give_up "what was restored cannot be written to the disk"
+sync_program=sync # find cannot call the shell function that avoids uutils' sync.
+if command -v gnusync >/dev/null; then sync_program=gnusync; fi
+find "$staged.part" ${wal:+"$wal.part"} -exec "$sync_program" {} + || give_up "what was restored cannot be written to the disk"
 for directory in "$staged" ${wal:+"$wal"}; do
     mv "$directory.part" "$directory" || exit 1
     sync "${directory%/*}" || exit 1

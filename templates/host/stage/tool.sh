@@ -1,5 +1,5 @@
 # Copies etcd's restore tool into the run's directory.
-# values: place path [version] [member] copy [full_image]
+# values: place path [version] [member] copy [full_image] [runtime]
 #   place     host, running (in the container of the etcd that has MEMBER open) or image
 #   path      the tool's path there, or the name of the image
 #   version   the version that the tool must have

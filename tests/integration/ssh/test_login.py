@@ -547,3 +547,11 @@ async def test_host_that_bastion_cannot_reach_is_unreachable(sshd: Sshd, server:
         host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_LONG_TRY
     )
     assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail
+
+
+async def test_printed_command_adds_a_key_behind_a_bastion(sshd: Sshd, server: Sshd, tmp_path: Path) -> None:
+    hosts = host(sshd, jump="bastion-1", known_hosts=(str(tmp_path / "known hosts"),)), bastion(server)
+    command = (await connection_failure(*hosts)).detail.partition("add it: ")[2]
+    assert await (await asyncio.create_subprocess_shell(command, stdin=asyncio.subprocess.DEVNULL)).wait() == 0
+    async with connect(*hosts) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.adapters.ssh.command_text import wrap_script
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, volume_values
@@ -125,3 +126,17 @@ def test_binary_writable_by_others_never_runs(host: FakeHost, tmp_path: Path, un
     assert "others can change it" in result.stdout
     assert not copy.exists()
     assert not ran.exists()
+
+
+@pytest.mark.parametrize("runtime", ["containerd", ""])
+def test_stopped_docker_is_not_woken_for_a_copy(host: FakeHost, runtime: str) -> None:
+    for name in ("docker", "ctr", "systemctl"):
+        host.program(name, "exit 1")
+    host.act("stage/tool.sh", place="image", path="etcd:1", copy=host.folder / "etcdutl", runtime=runtime)
+    assert {call.split()[0] for call in host.calls} - {"systemctl"} == {"ctr"}
+
+
+def test_path_of_red_hats_sudo_is_completed(host: FakeHost) -> None:
+    text = wrap_script("printenv PATH")
+    result = subprocess.run(host.shell, input=text, env={"PATH": "/bin:/usr/bin"}, capture_output=True, check=True)
+    assert b"/usr/local/bin" in result.stdout.split(b":")

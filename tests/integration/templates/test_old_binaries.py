@@ -24,7 +24,8 @@ def test_unit_starts_once_on_old_and_new_systemd(host: FakeHost, version: int) -
     text = "\n".join((TEXTS["host/lib/run/forget.sh"], TEXTS["host.sh"], "run_in_unit orchestrator-x sh /act 'a b'"))
     environment = {"PATH": f"{host.programs}:/usr/bin:/bin"}
     result = subprocess.run([*host.shell, "-c", text], capture_output=True, text=True, env=environment, check=True)
-    common = "--quiet --property=KillMode=process --unit=orchestrator-x sh /act a b\n"
+    path = environment["PATH"]
+    common = f"--quiet --property=KillMode=process --setenv=PATH={path} --unit=orchestrator-x sh /act a b\n"
     assert result.stdout == (common if version == 219 else f"--collect {common}")
 
 

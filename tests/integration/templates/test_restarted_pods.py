@@ -15,6 +15,7 @@ import pytest
 
 from orchestrator.core.proof.old_pods import ContainerAges, read_ages
 from tests.integration.templates.host import RUN, WITHOUT_APPLETS, FakeHost
+from tests.support.builders import scripts
 
 BOOT = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 UID = "0a1b2c3d-0000-4000-8000-{:012d}"
@@ -163,3 +164,18 @@ def test_worker_is_restarted_once_its_pods_are(pods: Pods) -> None:
     assert (result.returncode, result.stdout) == (1, f"pod {UID.format(1)} is not restarted yet\n")
     pods.kill_all()
     assert not pods.is_alive(old)
+
+
+@pytest.mark.parametrize("line", ['"StopSignal":"SIGUSR1"', '"org.opencontainers.image.stopSignal": "10"'])
+def test_container_gets_the_stop_signal_of_its_image(pods: Pods, line: str) -> None:
+    pid = pods.start(UID.format(1), 1, command="exec sleep 60")
+    runtime = f"inspect_container() {{ echo '{line}'; }}\nstop_container {start_ticks(pid)} {pid} pod id"
+    subprocess.run(
+        [
+            *pods.host.shell,
+            "-c",
+            f"{scripts()['workers/pods.sh'].rpartition('stop_containers_older_than')[0]}{runtime}",
+        ],
+        check=True,
+    )
+    assert pods.started[0].wait(10) == -10

@@ -130,3 +130,10 @@ def test_image_names_are_qualified_as_in_containerd() -> None:
     assert qualified_image_name("calico/node:v3") == "docker.io/calico/node:v3"
     assert qualified_image_name("localhost:5000/a") == "localhost:5000/a:latest"
     assert qualified_image_name("registry.k8s.io/etcd:3.5@sha256:01") == "registry.k8s.io/etcd@sha256:01"
+
+
+def test_error_of_the_daemon_is_not_a_missing_image(host: FakeHost) -> None:
+    host.program("systemctl", "echo inactive && echo inactive && echo active")
+    host.program("crictl", 'case $* in *gone*) echo "no such image" ;; *) echo "rpc error" ;; esac >&2; exit 1')
+    found = read_start_requirements(host.facts("observe/needs.sh", needs="image gone gone\nimage own own"))
+    assert (found.missing_images, bool(found.unknown_images)) == (("gone",), True)

@@ -1,6 +1,6 @@
 # Copies an etcd binary to COPY, and checks that it runs here and, if VERSION is set, has that version. PLACE says where
 # the binary is: at PATH on the `host`, at PATH in etcd's `running` container, or in the `image` named PATH. In an
-# image, the first of the binaries NAMES that exists is used.
+# image, the first of the binaries NAMES that exists is used. RUNTIME is kubelet's container runtime, if it is known.
 # A running container is read through /proc, because its image may have neither a shell nor `cp`.
 # Needs etcd_tools.sh. OPTION is the command-line option with which the operator can supply the binary instead.
 rm -rf "$copy.part" "$copy.image"
@@ -12,6 +12,8 @@ copy_trusted() { # BINARY
     cp "$1" "$copy.part"
 }
 from_docker() { # Uses a container that is never started.
+    systemctl is-active --quiet docker.service || return 1 # Using the socket would start a stopped Docker.
+    docker image inspect "$path" >/dev/null || return 1 # `create` would pull a missing image.
     container=$(docker create "$path" etcd) || return 1
     for inside in $(paths_in_image); do
         if docker cp "$container:$inside" "$copy.part" >/dev/null 2>&1; then break; fi
@@ -31,10 +33,18 @@ from_containerd() { # Mounts the image read-only for the duration of the copy.
     rmdir "$copy.image" 2>/dev/null
     [ -s "$copy.part" ]
 }
+from_image() {
+    case $runtime in
+    docker) from_docker ;;
+    containerd) from_containerd ;;
+    '') from_docker 2>/dev/null || from_containerd ;;
+    *) return 1 ;;
+    esac
+}
 case $place in
 host) copy_trusted "$path" ;;
 running) pid=$(etcd_pid "$member") && copy_trusted "/proc/$pid/root$path" ;;
-image) from_docker 2>/dev/null || from_containerd ;;
+image) from_image ;;
 esac || { echo "$path cannot be copied from this container runtime: bring one with $option FILE"; exit 1; }
 chmod 700 "$copy.part"
 actual_version=$(tool_version "$copy.part") || { echo "$path does not run here: bring one with $option FILE"; exit 1; }

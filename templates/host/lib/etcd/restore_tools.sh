@@ -21,6 +21,5 @@ restore_tools() {
             done
         done
     fi
-    runtimes=${runtimes% crio} # Ignore CRI-O, because nothing can be copied out of its images.
-    if [ -n "$2" ] && has_image "$2" "${3:-$2}"; then echo "image - $2"; fi
+    if [ -n "$2" ] && can_copy_from_image "$2" "${3:-$2}"; then echo "image - $2"; fi
 }

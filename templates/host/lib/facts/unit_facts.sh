@@ -23,10 +23,10 @@ unit_facts() {
     case $properties in *LoadState=loaded*) ;; *) return 0 ;; esac
     unit_settings=$(service_properties "$2")
     echo "$unit_settings" | fact "$1_unit"
-    number=0
+    file_number=0
     environment_files | while IFS= read -r file; do
-        number=$((number + 1))
-        fact "$1_environment_$number" <"$file"
+        file_number=$((file_number + 1))
+        fact "$1_environment_$file_number" <"$file"
     done
     unit_settings=$(
         printf '%s\n' "$unit_settings"

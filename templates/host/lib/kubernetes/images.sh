@@ -17,9 +17,14 @@ find_images() {
     esac
 }
 has_image() { # NAME...: returns 0 if a runtime has the image under one of these names, 1 if none has, and 2 if unknown.
-    verdict=1
-    if [ -z "$runtimes" ] || [ -n "$hung_runtimes" ]; then verdict=2; fi
-    for candidate in $runtimes; do
+    has_image_in "$runtimes" "$@"
+}
+can_copy_from_image() { has_image_in "${runtimes% crio}" "$@"; } # NAME...: nothing can be copied out of CRI-O's images.
+has_image_in() { # RUNTIMES NAME...
+    asked_runtimes=$1 verdict=1
+    shift
+    if [ -z "$asked_runtimes" ] || [ -n "$hung_runtimes" ]; then verdict=2; fi
+    for candidate in $asked_runtimes; do
         "${candidate}_has_image" "$@"
         case $? in
         0) return 0 ;;
@@ -30,8 +35,13 @@ has_image() { # NAME...: returns 0 if a runtime has the image under one of these
     return "$verdict"
 }
 # Docker and CRI-O complete a short name themselves, so they need only the first name.
-docker_has_image() { timeout 5 docker image inspect "$1" >/dev/null 2>&1; }
-crio_has_image() { timeout 5 crictl -r unix:///run/crio/crio.sock inspecti -q "$1" >/dev/null 2>&1; }
+docker_has_image() { inspect_image docker image inspect "$1"; }
+crio_has_image() { inspect_image crictl -r unix:///run/crio/crio.sock inspecti -q "$1"; }
+inspect_image() { # COMMAND...: both clients exit with 1 for every error, so only the text shows that an image is missing.
+    if inspect_error=$(exec timeout 5 "$@" 2>&1 >/dev/null); then return 0; fi
+    case $inspect_error in *[Nn]'o such image'*) return 1 ;; esac
+    return 2
+}
 containerd_has_image() {
     if [ "$images" = unknown ]; then return 2; fi
     newline='

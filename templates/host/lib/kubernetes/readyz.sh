@@ -13,10 +13,10 @@ readyz() {
 # find_api PORT ADDRESS...: sets `address` to an address at which the API server is ready, or else to one at which it
 # responds. Sets `ready` to the response.
 find_api() {
-    port=$1 ready=
+    readyz_port=$1 ready=
     shift
     for candidate; do
-        readiness=$(readyz "$port" "$candidate")
+        readiness=$(readyz "$readyz_port" "$candidate")
         if [ -z "$ready" ] || [ "$readiness" = ok ]; then ready=$readiness address=$candidate; fi
         if [ "$ready" = ok ]; then break; fi
     done

@@ -13,9 +13,20 @@ inspect_container() { # ID: prints what every running runtime knows about the co
             sed -n 's/^ *"value": "\(.*\)".*/\1/p' | while read -r value; do echo "$value" | base64 -d; done
     fi
 }
-grace_period() { # ID: prints the pod's grace period in seconds, or Kubernetes' default if no runtime reports one.
-    inspect_container "$1" 2>/dev/null | grep -aoE 'pod\.terminationGracePeriod"[: ]*"[0-9]+' | {
-        if IFS='"' read -r _ _ grace; then echo "$grace"; else echo 30; fi
+# stop_settings ID: prints the pod's grace period in seconds and the image's stop signal, or Kubernetes' defaults. Docker
+# and containerd call the signal StopSignal; CRI-O has the annotation org.opencontainers.image.stopSignal.
+stop_settings() {
+    inspect_container "$1" 2>/dev/null |
+        grep -aoE 'pod\.terminationGracePeriod"[: ]*"[0-9]+|("S|image\.s)topSignal"[: ]*"[A-Za-z0-9][A-Za-z0-9+-]*' | {
+        grace='' signal=''
+        while IFS= read -r setting; do
+            case $setting in
+            pod.*) grace=${grace:-${setting##*\"}} ;;
+            *) signal=${signal:-${setting##*\"}} ;;
+            esac
+        done
+        signal=${signal#[Ss][Ii][Gg]}
+        echo "${grace:-30} ${signal:-TERM}"
     }
 }
 is_alive() { # PID START_TIME: succeeds if that process still runs, and is not a zombie.
@@ -35,10 +46,11 @@ wait_for_exit() { # TENTHS PID START: fails if the process is still alive after 
 }
 stop_container() { # START PID POD ID: stops the container as kubelet would. kubelet then restarts it.
     start=$1 pid=$2 pod=$3 id=$4
-    is_alive "$pid" "$start" || return 0
-    kill -s TERM "$pid" 2>/dev/null || return 0
+    settings=$(stop_settings "$id")
+    grace=${settings% *} signal=${settings#* }
+    is_alive "$pid" "$start" || return 0 # The runtime may have taken seconds to respond.
+    kill -s "$signal" "$pid" 2>/dev/null || kill -s TERM "$pid" 2>/dev/null || return 0
     if wait_for_exit 10 "$pid" "$start"; then return 0; fi
-    grace=$(grace_period "$id")
     echo "$(pod_name "$pod") has $grace s to end"
     if wait_for_exit $((10 * grace - 10)) "$pid" "$start"; then return 0; fi
     echo "$(pod_name "$pod") did not end within $grace s: SIGKILL"

@@ -61,14 +61,14 @@ escalate() { # Sends the signal that is due, if any.
 # process gets a second SIGTERM after `seconds`, and SIGKILL after twice that time. An API server that has closed PORT
 # accepts no more requests and only waits for open watches, so it gets the second SIGTERM one second after that.
 stop_processes() {
-    list_processes=$1 port=${2-} ender_is_down=no closed_at=''
+    list_processes=$1 watched_port=${2-} ender_is_down=no closed_at=''
     if [ -n "$ender" ] && ! systemctl is-active --quiet -- "$ender"; then ender_is_down=yes; fi
     deadline=$(($(uptime_cs) + 200 * seconds + 3000)) # 30 s after SIGKILL is due
     while alive=$($list_processes) && [ -n "$alive" ]; do
         now=$(uptime_cs)
         [ "$now" -lt "$deadline" ] || break
-        if [ -n "$port" ]; then
-            if is_listening "$port"; then closed_at=''; else closed_at=${closed_at:-$now}; fi
+        if [ -n "$watched_port" ]; then
+            if is_listening "$watched_port"; then closed_at=''; else closed_at=${closed_at:-$now}; fi
         fi
         # In a pipeline the loop would run in a subshell, and lose `stages`.
         while read -r pid start name; do escalate; done <<EOF

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import check_all
-from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory
+from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, overruled_runtime_warnings
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, Kubelet, parse_kubelet
 from orchestrator.core.hosts.trust import Certificate, StartRequirements
@@ -137,3 +137,10 @@ def test_api_login_falls_back_or_is_reported_missing(logins, kubeconfig, severit
     )
     assert (cluster.host("master-1").paths.kubeconfig, finding.severity) == (kubeconfig, severity)
     assert message in finding.what
+
+
+def test_overruled_runtime_is_reported_once() -> None:
+    facts = {"master-1": master(kubelet=Kubelet(running_on=("containerd",)))}
+    (warning,) = overruled_runtime_warnings(inventory(), facts)
+    assert "is docker, but containerd runs the pods of master-1" in warning
+    assert overruled_runtime_warnings(complete_inventory(inventory(), facts, {}), facts) == ()
