@@ -1,39 +1,40 @@
 # Alert rules for the metrics that `orchestrator backup status --prometheus FILE` writes: see docs/backup.md.
 # Change the ages to your schedule. Prometheus reads this file as it is; the Prometheus Operator needs `groups` under
 # `spec` of a PrometheusRule.
+# If the scrape target has its own label `cluster` or `host`, Prometheus renames ours to `exported_...`.
 groups:
   - name: etcd-backup
     rules:
       - alert: EtcdBackupTooOld
-        expr: abs(time() - max by (cluster) (etcd_backup_last_success_timestamp_seconds)) > 86400
+        expr: abs(time() - max by (cluster, exported_cluster) (etcd_backup_last_success_timestamp_seconds)) > 86400
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: The newest good etcd backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old.
+          summary: The newest good etcd backup of {{ or $labels.exported_cluster $labels.cluster }} is {{ $value | humanizeDuration }} old.
           description: "Run orchestrator backup status -i INVENTORY. Take one now: orchestrator backup -i INVENTORY --to DIRECTORY"
 
       - alert: EtcdBackupMissing
-        expr: etcd_backup_timer_active unless on (cluster, host) etcd_backup_last_success_timestamp_seconds
+        expr: etcd_backup_timer_active unless on (cluster, exported_cluster, host, exported_host) etcd_backup_last_success_timestamp_seconds
         for: 1d
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.host }} of {{ $labels.cluster }} has a schedule, but no good etcd backup."
-          description: "See journalctl -u 'orchestrator-backup-*' on {{ $labels.host }}."
+          summary: "{{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} has a schedule, but no good etcd backup."
+          description: "See journalctl -u 'orchestrator-backup-*' on {{ or $labels.exported_host $labels.host }}."
 
       - alert: EtcdBackupFailed
         expr: etcd_backup_last_failed == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The last etcd backup on {{ $labels.host }} of {{ $labels.cluster }} failed.
-          description: "See journalctl -u 'orchestrator-backup-*' on {{ $labels.host }}."
+          summary: The last etcd backup on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} failed.
+          description: "See journalctl -u 'orchestrator-backup-*' on {{ or $labels.exported_host $labels.host }}."
 
       - alert: EtcdBackupTimerStopped
         expr: etcd_backup_timer_active == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The timer for etcd backups on {{ $labels.host }} of {{ $labels.cluster }} is not running.
+          summary: The timer for etcd backups on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} is not running.
           description: "Reinstall it: orchestrator backup schedule -i INVENTORY"
 
       - alert: EtcdBackupShrank
@@ -41,7 +42,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The etcd backup on {{ $labels.host }} of {{ $labels.cluster }} shrank by more than half.
+          summary: The etcd backup on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} shrank by more than half.
           description: Either etcd was defragmented, or many objects were deleted.
 
       - alert: EtcdBackupVerifyFailed
@@ -49,7 +50,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: The newest etcd backup on {{ $labels.host }} of {{ $labels.cluster }} failed its test restore.
+          summary: The newest etcd backup on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} failed its test restore.
           description: "For the cause, run orchestrator backup status -i INVENTORY. Take a backup now: orchestrator backup -i INVENTORY --to DIRECTORY"
 
       - alert: EtcdBackupNotVerified
@@ -57,15 +58,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: No etcd backup on {{ $labels.host }} of {{ $labels.cluster }} was verified for two periods.
-          description: "See journalctl -u 'orchestrator-verify-*' on {{ $labels.host }}."
+          summary: No etcd backup on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} was verified for two periods.
+          description: "See journalctl -u 'orchestrator-verify-*' on {{ or $labels.exported_host $labels.host }}."
 
       - alert: EtcdBackupWalNotArchived
         expr: etcd_backup_wal_failed == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: etcd's WAL on {{ $labels.host }} of {{ $labels.cluster }} is not being archived.
+          summary: etcd's WAL on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} is not being archived.
           description: "etcd will purge the segments. For the cause, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupWalGap
@@ -73,7 +74,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The WAL archive on {{ $labels.host }} of {{ $labels.cluster }} has a gap.
+          summary: The WAL archive on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} has a gap.
           description: "It lasts until the backups before it expire. For its time, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupMasterUnreachable
@@ -81,15 +82,15 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The etcd backups on {{ $labels.host }} of {{ $labels.cluster }} cannot be checked.
+          summary: The etcd backups on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} cannot be checked.
           description: "For the cause, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupNoScheduleSeen
-        expr: max by (cluster) (etcd_backup_master_up) unless on (cluster) etcd_backup_timer_active
+        expr: max by (cluster, exported_cluster) (etcd_backup_master_up) unless on (cluster, exported_cluster) etcd_backup_timer_active
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: No reachable master of {{ $labels.cluster }} has a schedule, so the age of its etcd backups is unknown.
+          summary: No reachable master of {{ or $labels.exported_cluster $labels.cluster }} has a schedule, so the age of its etcd backups is unknown.
           description: "For the cause, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupUnknown

@@ -35,7 +35,13 @@ def test_queries_use_exactly_the_exported_metrics() -> None:
 def test_queries_use_only_exported_labels(query: str) -> None:
     label_lists = re.findall(r"(?:by|on) \(([^)]*)\)", query) + re.findall(r"\{(\w+)=", query)
     labels = {label for names in label_lists for label in names.split(", ")}
-    assert labels <= set(re.findall(r"(\w+)=\"", METRICS))
+    assert {label.removeprefix("exported_") for label in labels} <= set(re.findall(r"(\w+)=\"", METRICS))
+
+
+def test_labels_of_the_scrape_target_do_not_merge_clusters_or_hosts() -> None:
+    for names in re.findall(r"(?:by|on) \(([^)]*)\)", " ".join(QUERIES)):
+        labels = set(names.split(", "))
+        assert {f"exported_{label}" for label in labels & {"cluster", "host"}} <= labels
 
 
 @pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: str(rule["alert"]))
@@ -44,7 +50,7 @@ def test_every_alert_has_severity_and_valid_annotations(rule: dict[str, Any]) ->
     assert rule["annotations"].keys() == {"summary", "description"}
     labels = re.findall(r"\$labels\.(\w+)", " ".join(rule["annotations"].values()))
     assert not labels or "absent" not in rule["expr"]
-    assert "host" not in labels or "by (cluster)" not in rule["expr"]
+    assert "host" not in labels or "by (cluster" not in rule["expr"]
 
 
 def test_documented_dask_commands_keep_the_dashboard_on_loopback() -> None:
