@@ -16,6 +16,7 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_text
 from orchestrator.adapters.config.yaml import read_yaml
+from orchestrator.adapters.user_file import read_file
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory, Variables, as_variables
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import UsageError
@@ -46,7 +47,7 @@ def run_ansible_inventory(path: Path) -> object:
         return None
     argv = [binary, "--list", "--inventory", str(path.absolute())]
     try:
-        if path.read_bytes().startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        if read_file(path).startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
             return None
         process = subprocess.run(
             argv,

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
+from orchestrator.adapters.user_file import MAX_FILE_BYTES, MAX_GENERATED_BYTES, FileTooLargeError, read_file
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
@@ -26,11 +27,7 @@ def decode_text(content: bytes) -> str:
 def read_lines(path: Path) -> list[str]:
     """Return a file's decoded lines. Raises OSError."""
     # `splitlines` would also split at characters that a comment may contain, such as U+2028.
-    return re.split(r"\r?\n", decode_text(path.read_bytes()))
-
-
-MAX_FILE_MIB = 4
-"""The size limit for a hand-written file. An inventory of 1,000 hosts takes about 100 kB."""
+    return re.split(r"\r?\n", decode_text(read_file(path, MAX_GENERATED_BYTES)))
 
 
 def read_text(path: Path, description: str = "inventory") -> str:
@@ -38,10 +35,11 @@ def read_text(path: Path, description: str = "inventory") -> str:
 
     ``description`` names the kind of file in error messages. Raises UsageError.
     """
-    limit_bytes = MAX_FILE_MIB << 20
     try:
-        with path.open("rb") as file:  # a device or a pipe has no size to check beforehand
-            content = file.read(limit_bytes + 1)
+        content = read_file(path)
+    except FileTooLargeError as error:
+        message = f"the {description} {path} exceeds the limit of {MAX_FILE_BYTES >> 20} MiB"
+        raise UsageError(message, suggest_listing(path)) from error
     except OSError as error:
         if isinstance(error, FileNotFoundError) and description == "inventory":
             # Offer two remedies: pass an existing inventory with -i, or let `init` generate one.
@@ -50,11 +48,6 @@ def read_text(path: Path, description: str = "inventory") -> str:
                 suggest_external("orchestrator", "init", "--help"),
             ) from error
         raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error
-    if len(content) > limit_bytes:
-        raise UsageError(
-            f"the {description} {path} exceeds the limit of {MAX_FILE_MIB} MiB",
-            suggest_listing(path),
-        )
     try:
         return content.decode(detect_encoding(content))
     except UnicodeDecodeError as error:

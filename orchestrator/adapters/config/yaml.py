@@ -185,8 +185,9 @@ def _mark(mark: yaml.Mark | None) -> Mark:
 
 def _describe_error(error: yaml.MarkedYAMLError) -> str:
     if error.problem == "but found another document":
-        return "second document: an inventory must be one document"
-    return "not YAML: " + ", ".join(part for part in (error.context, error.problem) if part)
+        return "second document: the file must be one document"
+    hint = "; indent with spaces, not with a tab" if r"'\t'" in (error.problem or "") else ""
+    return "not YAML: " + ", ".join(part for part in (error.context, error.problem) if part) + hint
 
 
 class _Dumper(yaml.SafeDumper):

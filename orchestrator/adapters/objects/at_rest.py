@@ -5,11 +5,12 @@ Source: k8s.io/apiserver, pkg/storage/value/encrypt/{aes,secretbox}, pkg/server/
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Any
 
-import yaml
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -17,6 +18,8 @@ from cryptography.hazmat.primitives.padding import PKCS7
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
+from orchestrator.adapters.config.text_file import decode_text
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import (
     CBOR_PREFIX,
@@ -27,6 +30,8 @@ from orchestrator.kubernetes.fields import (
 )
 
 _BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
+_QUOTED_CONTENT = re.compile(r"(?:(?<=alias)|(?<=anchor)|(?<=handle)) '.*|(?<=the tag) .*(?= is not)")
+"""The parts of a YAML error that can quote more than one character of the file."""
 
 
 class DecryptionError(ObjectError):
@@ -98,15 +103,20 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
 
     Raises UsageError, whose message never quotes the file's content.
     """
+    document = read_yaml(decode_text(text), as_ansible=True)  # like the API server, accept a duplicate key
+    if document.data is None and document.faults:
+        fault = document.faults[0]
+        raise UsageError(_QUOTED_CONTENT.sub("", fault.format(source)))
+    configuration: Any = document.data
     try:
         keys = tuple(
             EncryptionKey(name, str(key["name"]), b64decode(str(key["secret"])))
-            for rule in yaml.safe_load(text)["resources"]
+            for rule in configuration["resources"]
             for provider in rule["providers"]
             for name in _DECRYPTORS
             for key in (provider.get(name) or {}).get("keys") or ()
         )
-    except (yaml.YAMLError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
+    except (AttributeError, LookupError, TypeError, ValueError):
         raise UsageError(
             f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
         ) from None

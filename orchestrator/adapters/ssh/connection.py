@@ -28,6 +28,7 @@ from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
+from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RECONNECT_S, SSH_CLOSE_S, STALLED_S
 
@@ -168,7 +169,11 @@ class Connection:
 
     async def _connect(self) -> asyncssh.SSHClientConnection:
         tunnel = await self._via.ensure_connected() if self._via else None
-        check = HostKeyCheck(self.endpoint)
+        try:
+            check = HostKeyCheck(self.endpoint)
+        except FileTooLargeError as error:
+            reason = f"cannot read the known hosts in {error.filename}: {error.strerror}"
+            raise SshError(Failure.LOGIN, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
         self._stop_proxy()
         with contextlib.ExitStack() as on_failure:
             proxy = None
@@ -279,7 +284,7 @@ def _key_problem_hint(endpoint: Endpoint) -> str:
                 return f"; {file} is a public key, and no ssh-agent is set to sign for it"
             continue
         try:
-            asyncssh.read_private_key(file)
+            asyncssh.import_private_key(read_file(file))
         except asyncssh.KeyImportError as error:
             if str(error).startswith("Passphrase"):
                 return f"; {file} has a passphrase: run `ssh-add {file}`"

@@ -20,6 +20,7 @@ import asyncssh
 from asyncssh import SSHCertificate, SSHKey, SSHKeyPair
 
 from orchestrator.adapters.ssh.route import Endpoint
+from orchestrator.adapters.user_file import read_file
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +119,7 @@ def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertif
     files = endpoint.keys or tuple(str(Path("~/.ssh", name).expanduser()) for name in _DEFAULT_FILES)
     identities = []
     for file in files:
-        content = Path(file).read_bytes() if file == endpoint.required_key else _read_or_empty(file)
+        content = read_file(Path(file)) if file == endpoint.required_key else _read_or_empty(file)
         if identity := _parse_identity(content, _read_or_empty(f"{file}.pub")):
             identities.append(identity)
     adjacent_certificates = (f"{file.removesuffix('.pub')}-cert.pub" for file in files)
@@ -135,7 +136,7 @@ def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertif
 
 def _read_or_empty(file: str) -> bytes:
     try:
-        return Path(file).read_bytes()
+        return read_file(Path(file))
     except OSError:
         return b""
 

@@ -5,7 +5,6 @@ The check never relies on asyncssh's defaults, because they disable verification
 
 from __future__ import annotations
 
-import contextlib
 import fnmatch
 import shlex
 from collections.abc import Sequence
@@ -19,6 +18,7 @@ from orchestrator.adapters.ssh.arguments import supported_algorithms
 from orchestrator.adapters.ssh.config import DEFAULT_PORT
 from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import Endpoint
+from orchestrator.adapters.user_file import FileTooLargeError
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",
@@ -236,8 +236,12 @@ def _parse_files(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...])
     """
     lines: list[str] = []
     for path in paths:
-        with contextlib.suppress(OSError):
+        try:
             lines += map(_normalize_entry, read_lines(path))
+        except FileTooLargeError:
+            raise  # skipping the file would also skip the keys that it revokes
+        except OSError:
+            continue
     return _KnownHosts(lines)
 
 

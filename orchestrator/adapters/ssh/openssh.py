@@ -17,6 +17,7 @@ from pathlib import Path
 
 from orchestrator.adapters.ssh.config import HostSettings, SettingsBuilder
 from orchestrator.adapters.ssh.config_files import read_config
+from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.core.timeouts import SSH_CONFIG_S
 from orchestrator.errors import UsageError, suggest_external
 
@@ -64,6 +65,8 @@ def _settings_from_openssh(
     ssh = shutil.which("ssh")
     if ssh is None or not configs:
         return None
+    for config in configs:
+        refuse_oversized(Path(config))
     login = [*(("-l", user) if user else ()), *(("-p", str(port)) if port else ())]
     with _config_options(configs) as options:
         dump = _dump_config([ssh, "-G", "-T", *options, *login, "--", address])

@@ -17,6 +17,7 @@ from typing import IO, Any, TypeVar
 
 from orchestrator.adapters.config.text_file import decode_text
 from orchestrator.adapters.listing import suggest_listing
+from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
@@ -207,12 +208,11 @@ def _key_entries(lines: dict[int, str]) -> Iterator[tuple[int, str]]:
 def _read_key_lines(path: Path) -> dict[int, str]:
     """Return the lines of a key file by line number, omitting blank lines and comments. Raises UsageError."""
     try:
-        with path.open("rb") as file:
-            content = file.read(_MAX_KEY_FILE_BYTES + 1)
+        content = read_file(path, _MAX_KEY_FILE_BYTES)
+    except FileTooLargeError as error:
+        raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_listing(path)) from error
     except OSError as error:
         raise UsageError(f"cannot read the keys in {path}: {error.strerror}", suggest_listing(path)) from error
-    if len(content) > _MAX_KEY_FILE_BYTES:
-        raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_listing(path))
     return _key_lines(decode_text(content))
 
 

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
+from orchestrator.adapters.user_file import read_file
 from orchestrator.core.backups.catalog import (
     MAX_METADATA_BYTES,
     BackupMetadata,
@@ -41,6 +42,7 @@ class BackupDirectory:
     """
 
     progress_label = ""
+    is_write_only = keeps_versions = False
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -116,7 +118,7 @@ def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup
             describe_stored_backup(
                 path.name,
                 path.stat().st_size,
-                _read_metadata_file(Path(metadata_path_for(str(path))), MAX_METADATA_BYTES),
+                _read_metadata_file(Path(metadata_path_for(str(path)))),
             )
             for path in paths
         )
@@ -143,7 +145,7 @@ class LocalSnapshot:
     async def read_metadata(self) -> bytes:
         """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
         name = metadata_path_for(str(self._path))
-        return _read_metadata_file(Path(name), MAX_METADATA_BYTES) if name else b""
+        return _read_metadata_file(Path(name)) if name else b""
 
     @contextlib.contextmanager
     def _translated_errors(self) -> Iterator[None]:
@@ -153,9 +155,8 @@ class LocalSnapshot:
             raise UsageError(f"cannot read {self._path}: {error.strerror}") from error
 
 
-def _read_metadata_file(path: Path, max_bytes: int = -1) -> bytes:
+def _read_metadata_file(path: Path) -> bytes:
     try:
-        with path.open("rb") as file:
-            return file.read(max_bytes)
+        return read_file(path, MAX_METADATA_BYTES)
     except OSError:
         return b""

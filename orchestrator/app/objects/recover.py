@@ -14,6 +14,7 @@ from orchestrator.adapters.config.yaml import write_yaml
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console
+from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.app.objects.api_servers import find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.changes import UndoRequest, load_undo
@@ -133,6 +134,7 @@ async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiCl
     """Return a client and the name of its cluster."""
     if request.kubeconfig is None:
         return await find_ready_api_server(session), session.inventory.cluster
+    refuse_oversized(request.kubeconfig)
     kubectl = session.cleanup.enter_context(Kubectl(request.kubeconfig))
     refuse_wrong_name(kubectl.cluster, request.confirm)
     return kubectl, kubectl.cluster

@@ -171,6 +171,8 @@ def _plan_restore(
 def describe_tool(path: Path) -> ToolFile:
     """Describe a local binary that will be uploaded: its path, sha256, size and version. Raises UsageError."""
     try:
+        if path.exists() and not path.is_file():  # hashing a device might never end
+            raise UsageError(f"cannot read {path}: it is not a regular file", suggest_listing(path))
         with path.open("rb") as file:
             return ToolFile(
                 path=str(path.absolute()),

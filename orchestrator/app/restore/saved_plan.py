@@ -6,6 +6,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.templates import read_templates
+from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
 from orchestrator.app.restore.planning import options_for, selection_options, strategy_options
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
@@ -110,7 +111,7 @@ def _write_private(path: Path, text: str, description: str) -> None:
 def read_plan(path: Path) -> Plan:
     """Read a saved plan. Raises UsageError."""
     try:
-        return parse_plan(path.read_bytes())
+        return parse_plan(read_file(path, MAX_GENERATED_BYTES))
     except OSError as error:
         raise UsageError(f"cannot read the plan {path}: {error.strerror}", suggest_listing(path)) from error
     except NewerFormatError as error:

@@ -11,6 +11,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.stores.spool import cannot_write_error
 from orchestrator.adapters.templates import read_templates
+from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
 from orchestrator.app.runs.history import RunState, newest_run, require_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory
@@ -81,7 +82,7 @@ async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunRepor
 def _read_current_report(directory: Path, state: RunState) -> RunReport | None:
     """Return the laptop's report if it was written at the end of the newest attempt and has a result, or else None."""
     try:
-        report = read_report((directory / JSON_REPORT_FILE).read_bytes())
+        report = read_report(read_file(directory / JSON_REPORT_FILE, MAX_GENERATED_BYTES))
     except NewerFormatError as error:
         raise UsageError(f"{directory / JSON_REPORT_FILE} is {error}") from error
     except (OSError, ValueError):

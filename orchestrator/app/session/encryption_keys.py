@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
+from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys, parse_keys
+from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.locations import HostLocation, parse_location
@@ -12,16 +15,16 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import API_REQUEST_S
 from orchestrator.errors import OrchestratorError, UsageError
 
-_MAX_CONFIG_BYTES = 1_000_000
+_MAX_CONFIG_BYTES = 1 << 20
 
 
 def read_local_keys(name: str) -> EncryptionKeys:
     """Read the keys from an encryption configuration on the laptop. Raises UsageError."""
+    path = Path(os.path.expanduser(name))  # noqa: PTH111 - never raises
     try:
-        with Path(name).expanduser().open("rb") as file:
-            return parse_keys(file.read(_MAX_CONFIG_BYTES), name)
+        return parse_keys(read_file(path, _MAX_CONFIG_BYTES), name)
     except OSError as error:
-        raise UsageError(f"cannot read {name}: {error.strerror}") from error
+        raise UsageError(f"cannot read {name}: {error.strerror}", suggest_listing(path)) from error
 
 
 async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:

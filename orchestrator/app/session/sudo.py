@@ -10,6 +10,7 @@ import os
 import sys
 from pathlib import Path
 
+from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.terminal import ask_secret
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory
@@ -82,8 +83,7 @@ def _read_password(path: Path) -> str:
     """
     try:
         mode = path.stat().st_mode
-        with path.open("rb") as file:
-            password = file.readline(_MAX_LINE_BYTES).decode("utf-8-sig").rstrip("\n").partition("\r")[0]
+        password = read_file(path, _MAX_LINE_BYTES, first_line=True).decode("utf-8-sig").rstrip("\n").partition("\r")[0]
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not text"
         raise LoginError(f"cannot read the sudo password from {path}: {reason}") from error

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from orchestrator.adapters.config.text_file import decode_text
+from orchestrator.adapters.user_file import read_file
 from orchestrator.core.backups.catalog import CHECKSUM_SUFFIX, MAX_CHECKSUM_BYTES, recorded_checksums
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError
@@ -59,7 +60,6 @@ def _read_checksum_file(path: Path) -> bytes | None:
     if not os.path.isfile(path):  # noqa: PTH113 - never raises
         return None
     try:
-        with path.open("rb") as file:
-            return file.read(MAX_CHECKSUM_BYTES)
+        return read_file(path, MAX_CHECKSUM_BYTES)
     except OSError:
         return b""

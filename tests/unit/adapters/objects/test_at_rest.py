@@ -26,12 +26,17 @@ def test_configuration_is_read_in_any_encoding(encoding, line_end):
     assert "kkk" not in repr(keys)
 
 
-@pytest.mark.parametrize("text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", "hunter2: *a"])
+@pytest.mark.parametrize("text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", "a: *hunter2", "!hunter2 a"])
 def test_error_does_not_leak_invalid_configuration(text):
-    with pytest.raises(UsageError, match="is not an EncryptionConfiguration") as raised:
+    with pytest.raises(UsageError, match=r"^keys\.yml") as raised:
         parse_keys(text.encode(), "keys.yml")
     assert "hunter2" not in raised.value.message
     assert raised.value.__cause__ is None
+
+
+def test_syntax_error_has_its_line_and_cause():
+    with pytest.raises(UsageError, match=r"keys\.yml:2:1.*not with a tab"):
+        parse_keys(b"resources:\n\t- providers: []\n", "keys.yml")
 
 
 @pytest.mark.parametrize(

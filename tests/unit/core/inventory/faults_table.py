@@ -427,12 +427,15 @@ DOCUMENTS = (
     Case(
         "two documents",
         "--- {}\n--- {}\n",
-        ("2:1 second document: an inventory must be one document",),
+        ("2:1 second document: the file must be one document",),
     ),
     Case(
         "tab",
         "a:\n\tb: 1\n",
-        ("2:1 not YAML: while scanning for the next token, found character '\\t' that cannot start any token",),
+        (
+            "2:1 not YAML: while scanning for the next token, found character '\\t' that cannot start any token"
+            "; indent with spaces, not with a tab",
+        ),
     ),
     Case("two colons", "a: b: c\n", ("1:5 not YAML: mapping values are not allowed here",)),
     Case("no such anchor", "a: *b\n", ("1:4 not YAML: found undefined alias 'b'",)),

@@ -1,0 +1,40 @@
+"""The one reader of the operator's files, except for those that are streamed, such as snapshots.
+
+A path may name a pipe or an endless device, which has no size to check beforehand.
+"""
+
+import errno
+from pathlib import Path
+
+from orchestrator.adapters.listing import suggest_listing
+from orchestrator.errors import UsageError
+
+MAX_FILE_BYTES = 4 << 20
+"""The size limit for a hand-written file. An inventory of 1,000 hosts takes about 100 kB."""
+MAX_GENERATED_BYTES = 32 << 20
+"""The size limit for a file that a program writes, such as a plan or known_hosts."""
+
+
+class FileTooLargeError(OSError):
+    """A file exceeds its limit. It is never cut short, because a part of a file may mean something else."""
+
+
+def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES, *, first_line: bool = False) -> bytes:
+    """Return the content of a file. With ``first_line``, a pipe need not be closed. Raises OSError."""
+    with path.open("rb") as file:
+        content = file.readline(max_bytes + 1) if first_line else file.read(max_bytes + 1)
+    if len(content) > max_bytes:
+        limit = f"{max_bytes >> 20} MiB" if max_bytes >> 20 else f"{max_bytes} bytes"
+        raise FileTooLargeError(errno.EFBIG, f"it exceeds the limit of {limit}", str(path))
+    return content
+
+
+def refuse_oversized(path: Path) -> None:
+    """Raise UsageError if a file is too large for a library or program that would read it without a limit."""
+    try:
+        if not path.is_fifo():  # a pipe can be read only once
+            read_file(path)
+    except FileTooLargeError as error:
+        raise UsageError(f"cannot read {path}: {error.strerror}", suggest_listing(path)) from error
+    except OSError:
+        return  # the real reader reports this, if it needs the file

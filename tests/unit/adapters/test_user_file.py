@@ -1,0 +1,56 @@
+"""Every file of the operator is read with a limit."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.config.text_file import read_lines, read_text
+from orchestrator.adapters.stores.age import read_public_keys
+from orchestrator.adapters.user_file import read_file, refuse_oversized
+from orchestrator.app.restore.planning import describe_tool
+from orchestrator.app.restore.saved_plan import read_plan
+from orchestrator.app.session.encryption_keys import read_local_keys
+from orchestrator.errors import UsageError
+from tests.unit.source import modules_with
+
+OTHER_READERS = {
+    # They stream snapshots, WAL segments and binaries, or read a fixed number of bytes.
+    *("adapters/push_source.py", "adapters/replay/segments.py", "adapters/stores/age.py", "adapters/stores/codec.py"),
+    *("adapters/stores/directory.py", "adapters/stores/file_type.py", "adapters/stores/objects.py"),
+    *("adapters/stores/sftp.py", "adapters/stores/snapshot_file.py", "adapters/stores/wal_archive.py"),
+    *("app/replay/real_etcd.py", "app/restore/planning.py", "app/snapshots.py", "app/sources/checksums.py"),
+    # They read the program's own files.
+    *("adapters/build.py", "adapters/objects/kubectl.py", "adapters/objects/kubernetes_schema.py"),
+    *("adapters/rehearsal/etcd.py", "adapters/runs/journal.py", "adapters/runs/local_command.py"),
+    *("adapters/templates.py", "app/runs/notify.py"),
+}
+
+
+def test_no_other_module_reads_a_file():
+    readers = modules_with(
+        r"""\.(?:read_(?:bytes|text|\w+_key|certificate|known_hosts)\(|open\((?:"rb?"|encoding|\)\sas))"""
+    )
+    assert set(readers) - OTHER_READERS == {"adapters/user_file.py"}
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        *(read_text, read_lines, read_plan, describe_tool, refuse_oversized),
+        lambda path: read_local_keys(str(path)),
+        lambda path: read_public_keys([str(path)]),
+    ],
+)
+def test_endless_file_is_refused(read):
+    with pytest.raises((UsageError, OSError), match=r"exceeds the limit|larger than|not a regular file"):
+        read(Path("/dev/zero"))
+
+
+def test_pipe_is_read_once():
+    reader, writer = os.pipe()
+    os.write(writer, b"content")
+    os.close(writer)
+    with os.fdopen(reader):
+        refuse_oversized(Path(f"/dev/fd/{reader}"))
+        assert read_file(Path(f"/dev/fd/{reader}"), 7) == b"content"
