@@ -47,6 +47,16 @@ class BackupStore(Protocol):
         """The label for an upload's progress display, or empty if this store needs no upload."""
         ...
 
+    @property
+    def is_write_only(self) -> bool:
+        """Whether the store has forbidden reading an upload back, which therefore is not verified."""
+        ...
+
+    @property
+    def keeps_versions(self) -> bool:
+        """Whether an upload has shown that the store only hides a removed file."""
+        ...
+
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Upload the local file ``part``, verify the stored bytes, and only then publish it as a backup.
 

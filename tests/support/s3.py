@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Event, Thread
 from urllib.parse import parse_qs, urlsplit
@@ -38,6 +40,9 @@ class S3(ThreadingHTTPServer):
         self.downloads, self.uploads = [Link()], [Link()]
         self.offsets: list[int] = []
         self.closing = Event()
+        self.policy: Callable[[str, Message], str] = lambda action, headers: ""
+        """Returns the error code with which a request is refused, or nothing."""
+        self.version = ""
 
     @property
     def environment(self) -> dict[str, str]:
@@ -91,12 +96,19 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
 
     def respond(self, status: int, body: str = "", etag: str = '"part"') -> None:
-        self.begin(status, len(body), {"ETag": etag})
+        version = {"x-amz-version-id": self.server.version} if self.server.version else {}
+        self.begin(status, len(body), {"ETag": etag, **version})
         self.wfile.write(body.encode())
 
     def fail(self, status: int) -> None:
         error = "<Error><Code>Mocked</Code><Message>The reason of the store.</Message></Error>"
         self.respond(status, f'<?xml version="1.0" encoding="UTF-8"?>\n{error}')
+
+    def refuses(self, action: str) -> bool:
+        if code := self.server.policy(action, self.headers):
+            body = "" if action == "head" else f"<Error><Code>{code}</Code></Error>"
+            self.respond(403 if code == "AccessDenied" else 400, body)
+        return bool(code)
 
     def pieces(self, link: Link, size_bytes: int) -> Iterator[slice]:
         end = size_bytes if link.max_bytes is None else min(size_bytes, link.max_bytes)
@@ -107,10 +119,14 @@ class _Handler(BaseHTTPRequestHandler):
             self.server.closing.wait()
 
     def do_HEAD(self) -> None:
+        if self.refuses("head"):
+            return
         content = self.server.objects.get(self.key)
         self.begin(404 if content is None else 200, len(content or b""), {"ETag": _etag(content or b"")})
 
     def do_GET(self) -> None:
+        if self.refuses("get"):
+            return None
         content = self.server.objects.get(self.key)
         if content is None:
             return self.fail(404)
@@ -133,8 +149,10 @@ class _Handler(BaseHTTPRequestHandler):
     def do_PUT(self) -> None:
         size_bytes, link = int(self.headers["Content-Length"]), _next(self.server.uploads)
         content = b"".join(self.rfile.read(chunk.stop - chunk.start) for chunk in self.pieces(link, size_bytes))
-        if len(content) < size_bytes:
+        if len(content) < size_bytes or self.refuses("part" if "partNumber" in self.path else "put"):
             return
+        checksum = base64.b64encode(hashlib.sha256(content).digest()).decode()
+        assert self.headers.get("x-amz-checksum-sha256", checksum) == checksum
         if number := parse_qs(urlsplit(self.path).query).get("partNumber"):
             self.server.parts[int(number[0])] = content
         else:
@@ -144,6 +162,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         query = urlsplit(self.path).query
+        if self.refuses("complete" if "uploadId" in query else "create" if "uploads" in query else "delete"):
+            return
         if "uploadId" in query:
             self.server.objects[self.key] = b"".join(part for _, part in sorted(self.server.parts.items()))
             self.respond(200, "<CompleteMultipartUploadResult><ETag>whole</ETag></CompleteMultipartUploadResult>")

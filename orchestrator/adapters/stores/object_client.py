@@ -9,12 +9,14 @@ import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import obstore
 from obstore.exceptions import GenericError, PreconditionError
 from obstore.store import ObjectStore, from_url
 
+from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.core.text import format_duration, format_size, printable
 
@@ -22,6 +24,11 @@ if TYPE_CHECKING:
     from obstore import GetOptions
 
 _ENV_PREFIXES = {"s3": "AWS", "gs": "GOOGLE", "az": "AZURE"}
+_CREDENTIAL_FILES = {
+    "s3": ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+    "gs": ("GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH", "GOOGLE_APPLICATION_CREDENTIALS"),
+    "az": ("AZURE_FEDERATED_TOKEN_FILE",),
+}
 _CLIENT_SETTINGS = (
     *("allow_http", "allow_invalid_certificates", "connect_timeout", "default_content_type", "user_agent"),
     *("http1_only", "http2_only", "http2_keep_alive_interval", "http2_keep_alive_timeout"),
@@ -73,18 +80,43 @@ class DownloadError(OSError):
     """A download cannot be resumed. The message gives the cause."""
 
 
+def is_amazon(location: ObjectStoreLocation) -> bool:
+    """Return whether the store is Amazon's own S3, and not another server with the same protocol."""
+    return location.scheme == "s3" and not any(name.startswith("AWS_ENDPOINT") for name in os.environ)
+
+
+def is_denied(error: Exception) -> bool:
+    """Return whether a policy forbids the request. Wrong or expired credentials have other codes."""
+    return bool(re.search(r"AccessDenied|AuthorizationPermissionMismatch", str(error)))
+
+
+def demands_checksum(error: Exception) -> bool:
+    """Return whether S3 has refused an upload for its lack of a checksum, as a bucket with Object Lock does."""
+    return bool(re.search(r"(?i)^HTTP 4.*(content-?md5|checksum)", describe_store_error(error)))
+
+
+def check_credential_files(location: ObjectStoreLocation) -> None:
+    """Raise UsageError for an endless file, which obstore would read until the memory is full."""
+    for variable in _CREDENTIAL_FILES[location.scheme]:
+        if name := os.environ.get(variable):
+            refuse_oversized(Path(name))
+
+
 def open_client(
-    location: ObjectStoreLocation, timeout_s: float | None, pause_s: float, retries: int = 5
+    location: ObjectStoreLocation, timeout_s: float | None, pause_s: float, retries: int = 5, *, checksum: bool = False
 ) -> ObjectStore:
     """Return a client whose requests time out after ``timeout_s``, or never if that is None.
 
-    ``pause_s`` is the shortest pause before a retry. No connection is opened yet.
+    ``pause_s`` is the shortest pause before a retry. With ``checksum``, uploads to S3 carry their sha256. No
+    connection is opened yet.
     """
     variables = {name: f"{_ENV_PREFIXES[location.scheme]}_{name.upper()}" for name in _CLIENT_SETTINGS}
     options: Any = {name: os.environ[variable] for name, variable in variables.items() if variable in os.environ}
     options["timeout"] = f"{round(1000 * (timeout_s or _UNLIMITED_S))}ms"
+    config: Any = {"checksum_algorithm": "SHA256"} if checksum and "AWS_CHECKSUM_ALGORITHM" not in os.environ else {}
     return from_url(
         f"{location.scheme}://{location.bucket}",
+        config=config or None,
         client_options=options,
         retry_config={
             "max_retries": retries,
@@ -139,6 +171,8 @@ async def download(client: ObjectStore, key: str, limits: StoreTimeouts) -> Asyn
 def describe_store_error(error: Exception) -> str:
     """Return the cause of an obstore error as one readable line, without the library's debug output."""
     summary, _, debug = str(error).partition("\n\nDebug source:")
+    if kind := re.search(r"unknown variant `(\w+)`, expected `service_account`", summary):
+        return f"Google credentials of the type {kind[1]} are not supported: set GOOGLE_SERVICE_ACCOUNT to a key file"
     if status := re.search(r"status code: (\d{3}[^:\n]*)", summary):
         # Show only Code and Message: the rest of an S3 error can echo the request, including its session token.
         reasons = re.findall(r"<(?:Code|Message)>([^<]+)<", summary) or re.findall(r'"message": *"([^"]+)"', summary)

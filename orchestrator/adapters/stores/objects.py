@@ -7,16 +7,27 @@ program never supplies them.
 from __future__ import annotations
 
 import contextlib
+import math
 import posixpath
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import obstore
 from obstore.exceptions import BaseError, PermissionDeniedError, UnauthenticatedError
 from obstore.store import ObjectStore
 
-from orchestrator.adapters.stores.object_client import StoreTimeouts, describe_store_error, download, open_client
+from orchestrator.adapters.stores.object_client import (
+    StoreTimeouts,
+    check_credential_files,
+    demands_checksum,
+    describe_store_error,
+    download,
+    is_amazon,
+    is_denied,
+    open_client,
+)
 from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
     CHECKSUM_SUFFIX,
@@ -37,6 +48,9 @@ from orchestrator.errors import LoginError, OrchestratorError, UsageError, sugge
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
+if TYPE_CHECKING:
+    from obstore import PutResult
+
 _PART_BYTES = 5 << 20
 """The size of each part of a multipart upload.
 
@@ -45,10 +59,15 @@ maximum of 10,000 parts, an upload can have 48 GiB.
 """
 _CONCURRENT_PARTS = 4
 _PART_RETRIES = 20
+_MAX_SINGLE_BYTES = 5 << 30
+"""The most that S3 accepts in one request."""
+_UPLOAD_HINT = "allow s3:PutObject; if the bucket demands encryption headers, set AWS_SERVER_SIDE_ENCRYPTION"
 _CREDENTIALS_HINT = "docs/backup.md lists the required environment variables"
 
 _METADATA_SERVICE = "169.254.169.254"
 """The address of the instance metadata service, from which a cloud machine gets its identity."""
+
+_Put = Callable[[ObjectStore], Awaitable["PutResult"]]
 
 
 class ObjectStoreFiles:
@@ -62,12 +81,12 @@ class ObjectStoreFiles:
     def __init__(self, location: ObjectStoreLocation, limits: StoreTimeouts | None = None) -> None:
         self.progress_label = str(location)
         self._location, self._limits = location, limits or StoreTimeouts()
+        self.is_write_only = self.keeps_versions = False
+        # Some other servers reject a checksum header, so they get one only after they have asked for it.
+        self._sends_checksum = is_amazon(location)
+        check_credential_files(location)
         with self._translated_errors(f"cannot use {location}"):
             self._store = open_client(location, self._limits.stalled_s, self._limits.pause_s)
-
-    @cached_property
-    def _uploader(self) -> ObjectStore:
-        return open_client(self._location, self._limits.part_s, self._limits.pause_s, _PART_RETRIES)
 
     @cached_property
     def _downloader(self) -> ObjectStore:
@@ -80,9 +99,8 @@ class ObjectStoreFiles:
         """
         address = await self.store_companion(f"{name}{metadata.suffix}", part, metadata.file, progress)
         with self._translated_errors(f"{address} is stored and verified, but its metadata cannot be written"):
-            await obstore.put_async(
-                self._store, self._key(f"{name}{METADATA_SUFFIX}"), format_metadata(metadata).encode()
-            )
+            key, content = self._key(f"{name}{METADATA_SUFFIX}"), format_metadata(metadata).encode()
+            await self._upload(key, content, lambda client: obstore.put_async(client, key, content))
         return address
 
     async def store_companion(
@@ -90,14 +108,18 @@ class ObjectStoreFiles:
     ) -> str:
         """Upload the local file ``part`` under the name ``file``, and return its address.
 
-        The upload is verified by reading it back. An existing object is never overwritten.
+        The upload is verified by reading it back, and an existing object is never overwritten. Write-only credentials
+        allow neither check.
         """
         address, key = self._location.child(file), self._key(file)
         with self._translated_errors(f"cannot store {address}"):
             await self._require_absent(key)
-            chunks = _read_chunks(part, progress)
-            await obstore.put_async(
-                self._uploader, key, chunks, chunk_size=_PART_BYTES, max_concurrency=_CONCURRENT_PARTS
+            await self._upload(
+                key,
+                part,
+                lambda client: obstore.put_async(
+                    client, key, _read_chunks(part, progress), chunk_size=_PART_BYTES, max_concurrency=_CONCURRENT_PARTS
+                ),
             )
         try:
             await verify_upload(self._download(key), expected, self._location)
@@ -106,13 +128,55 @@ class ObjectStoreFiles:
                 await obstore.delete_async(self._store, key)
             raise
         except (BaseError, OSError) as error:
-            raise unverified_upload_error(str(address), expected, describe_store_error(error)) from error
+            if not is_denied(error):
+                raise unverified_upload_error(str(address), expected, describe_store_error(error)) from error
+            self.is_write_only = True
         return str(address)
+
+    async def _upload(self, key: str, content: Path | bytes, put: _Put) -> None:
+        """Upload with ``put`` or, if the bucket denies that, in one request that cannot overwrite an object.
+
+        A policy against overwrites demands `If-None-Match`, which obstore cannot send with a multipart upload.
+        """
+        size_bytes = len(content) if isinstance(content, bytes) else content.stat().st_size  # noqa: ASYNC240
+        try:
+            await self._send(put, self._limits.part_s)
+        except BaseError as error:
+            if self._location.scheme != "s3" or not is_denied(error):
+                raise
+            refusal = f"the store refused: {describe_store_error(error)}; {_UPLOAD_HINT}"
+            denial = LoginError(f"cannot store s3://{self._location.bucket}/{key}: {refusal}")
+            if size_bytes > _MAX_SINGLE_BYTES:
+                raise denial from error
+            try:
+                await self._send(
+                    lambda client: obstore.put_async(client, key, content, mode="create", use_multipart=False),
+                    self._limits.part_s * math.ceil(size_bytes / (_PART_BYTES * _CONCURRENT_PARTS)),
+                    retries=2,
+                )
+            except BaseError as second_error:
+                if is_denied(second_error) or "NotImplemented" in str(second_error):
+                    raise denial from error
+                raise
+
+    async def _send(self, put: _Put, timeout_s: float, retries: int = _PART_RETRIES) -> None:
+        """Upload, and upload again with a checksum if the bucket asks for one."""
+        client = open_client(self._location, timeout_s, self._limits.pause_s, retries, checksum=self._sends_checksum)
+        try:
+            version = (await put(client))["version"]
+            # Google numbers every object, even in a bucket without versioning.
+            self.keeps_versions = version not in (None, "null") and self._location.scheme != "gs"
+        except BaseError as error:
+            if self._sends_checksum or self._location.scheme != "s3" or not demands_checksum(error):
+                raise
+            self._sends_checksum = True
+            await self._send(put, timeout_s, retries)
 
     async def _require_absent(self, key: str) -> None:
         try:
             await obstore.head_async(self._store, key)
-        except FileNotFoundError:
+        # Without the permission to list, S3 reports a missing object as "access denied".
+        except (FileNotFoundError, PermissionDeniedError):
             return
         raise OrchestratorError(
             f"{self._location.scheme}://{self._location.bucket}/{key} already exists", suggest_retry()
@@ -134,15 +198,25 @@ class ObjectStoreFiles:
 
     async def _read_metadata_file(self, name: str) -> bytes:
         try:
-            return bytes(await (await obstore.get_async(self._store, self._key(name))).bytes_async())
+            response = await obstore.get_async(self._store, self._key(name))
+            return bytes(await response.bytes_async()) if response.meta["size"] <= MAX_METADATA_BYTES else b""
         except FileNotFoundError:
             return b""
 
     async def remove(self, file: str) -> None:
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
             for name in backup_file_names(file):
-                with contextlib.suppress(FileNotFoundError):
+                try:
                     await obstore.delete_async(self._store, self._key(name))
+                except FileNotFoundError:
+                    continue
+                except BaseError as error:
+                    if not is_denied(error):
+                        raise
+                    raise LoginError(
+                        f"the store forbids deleting {self._location.child(name)}: {describe_store_error(error)}; "
+                        "omit --keep and --keep-days, and let a lifecycle rule of the bucket expire old backups"
+                    ) from error
 
     async def size_bytes(self) -> int:
         """Return the size of the object at this location. Raises UsageError if there is none."""

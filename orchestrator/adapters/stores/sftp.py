@@ -79,6 +79,8 @@ class SftpFiles:
     The class implements ``ports.BackupStore`` for a directory, and ``ports.StoredSnapshot`` for a single file.
     """
 
+    is_write_only = keeps_versions = False
+
     def __init__(self, client: asyncssh.SFTPClient, location: SftpLocation) -> None:
         self.progress_label = str(location)
         self._client = client
@@ -178,7 +180,7 @@ class SftpFiles:
     async def _read_metadata_file(self, name: str) -> bytes:
         try:
             async with self._client.open(self._path(name), "rb") as file:
-                content = await file.read()
+                content = await file.read(MAX_METADATA_BYTES)
         except asyncssh.SFTPNoSuchFile:
             return b""
         assert isinstance(content, bytes)

@@ -121,16 +121,28 @@ async def back_up(
             cluster, store, spool, observation.facts_by_host, (name, at_utc), packing.recipients
         )
     deletes = (keep_count, keep_days) != (None, None) and not (secrets and secrets.failed)
+    retention_error = None
     try:
         backups = await store.list_backups(cluster.inventory.cluster)
     except OrchestratorError as error:  # a store may allow writing, but not listing
-        if deletes:
-            raise
-        backups = ()
+        backups, retention_error = (), error if deletes else None
         cluster.reporter.note(f"not compared with the earlier backups: {error.message}")
-    removed = await _delete_old_backups(cluster, store, backups, keep_count, keep_days) if deletes else ()
+    removed: Sequence[str] = ()
+    if deletes and backups:
+        removed, retention_error = await _delete_old_backups(cluster, store, backups, keep_count, keep_days)
     replaced = replaced_backup(backups, metadata)
-    return BackupResult(path, metadata, removed, failed, comparison, secrets, replaced.file if replaced else "")
+    return BackupResult(
+        path,
+        metadata,
+        removed,
+        failed,
+        comparison,
+        secrets,
+        replaced.file if replaced else "",
+        is_write_only=store.is_write_only,
+        keeps_versions=store.keeps_versions,
+        retention_error=retention_error,
+    )
 
 
 async def _store_snapshot(
@@ -215,9 +227,15 @@ async def _delete_old_backups(
     backups: Sequence[StoredBackup],
     keep_count: int | None,
     keep_days: float | None,
-) -> tuple[str, ...]:
+) -> tuple[Sequence[str], OrchestratorError | None]:
+    """Delete the expired backups, oldest first, until one fails. Return the deleted names, and that failure."""
     expired = backups_to_remove(backups, max_count=keep_count, max_age_days=keep_days, now_s=cluster.clock.time())
-    for backup in backups:
-        if backup.name in expired:
-            await store.remove(backup.file)
-    return expired
+    removed = set[str]()
+    try:
+        for backup in backups:
+            if backup.name in expired:
+                await store.remove(backup.file)
+                removed.add(backup.name)
+    except OrchestratorError as error:
+        return tuple(name for name in expired if name in removed), error
+    return expired, None

@@ -132,6 +132,10 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
         BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep), session
     )
     warning = f"; {backup.replacement_warning}" if backup.replaced else ""
+    if error := backup.retention_error:
+        error.message = f"{backup.path} is stored, but old backups are left: {error.message}"
+        raise error
+    warning += "; not read back, because the credentials may only write" if backup.is_write_only else ""
     return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}", time.time())
 
 

@@ -52,6 +52,8 @@ class BackupDocument(_TakenDocument):
         compared: The comparison of all masters' snapshots, or null without `--all-masters`.
         secrets: The archive of the masters' configuration, certificates and keys, or null without `--with-secrets`.
         replaced: The newest earlier backup whose cluster this one has replaced; empty if there is none.
+        write_only: Whether the store has forbidden reading the backup back, so that the stored copy is not verified.
+        keeps_versions: Whether the store only hides the removed backups.
     """
 
     kind: Literal["backup"] = "backup"
@@ -59,6 +61,8 @@ class BackupDocument(_TakenDocument):
     compared: SnapshotComparison | None
     secrets: StoredArchive | None
     replaced: str = ""
+    write_only: bool = False
+    keeps_versions: bool = False
 
 
 class WalPosition(Frozen):

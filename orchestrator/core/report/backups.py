@@ -41,6 +41,9 @@ class BackupResult(Summary):
         comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
         secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
         replaced: The file of the newest earlier backup whose cluster this one has replaced; empty if there is none.
+        is_write_only: Whether the store has forbidden reading the backup back.
+        keeps_versions: Whether the store only hides the removed backups.
+        retention_error: Why expired backups are left. The new backup is stored nevertheless.
     """
 
     path: str
@@ -50,6 +53,9 @@ class BackupResult(Summary):
     comparison: ConsistencyResult | None = None
     secrets: StoredArchive | None = None
     replaced: str = ""
+    is_write_only: bool = False
+    keeps_versions: bool = False
+    retention_error: OrchestratorError | None = None
 
     @property
     def replacement_warning(self) -> str:
@@ -64,12 +70,14 @@ class BackupResult(Summary):
         if self.secrets and self.secrets.failed:
             text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
             return UnprovenError(text, suggest_command("check"))
-        return None
+        return self.retention_error
 
     def lines(self) -> Lines:
         path, metadata = self.path, self.metadata
         snapshot = metadata.snapshot
         destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
+        if self.is_write_only:
+            destination_check = "; not read back, because the credentials may only write"
         size = format_size(snapshot.size_bytes)
         if metadata.packed:
             size += f", stored as {format_size(metadata.packed.size_bytes)}"
@@ -92,6 +100,8 @@ class BackupResult(Summary):
         lines += [("not from", f"{host}: {reason}") for host, reason in self.failed.items()]
         lines += [("compared", self.comparison.description)] if self.comparison else []
         lines += [("removed", name) for name in self.removed]
+        if self.removed and self.keeps_versions:
+            lines.append(("versions", "the bucket keeps removed backups until their lock ends and a rule expires them"))
         lines += archive_lines(self.secrets) if self.secrets else ()
         return (*lines, *((("warning", self.replacement_warning),) if self.replaced else ()))
 
@@ -105,6 +115,8 @@ class BackupResult(Summary):
         )
         return BackupDocument(
             replaced=self.replaced,
+            write_only=self.is_write_only,
+            keeps_versions=self.keeps_versions,
             path=self.path,
             facts=self.metadata,
             removed=tuple(self.removed),

@@ -1,4 +1,4 @@
-"""Transfers to and from an object store over a connection that is slow, stalls or drops."""
+"""Transfers to and from an object store over a connection that is slow, stalls or drops, and under bucket policies."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ import random
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -132,3 +134,57 @@ async def test_errors_name_the_cause(s3: S3, monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.delenv("AWS_ALLOW_HTTP")
     with pytest.raises(OrchestratorError, match="set AWS_ALLOW_HTTP=true"):
         await download(s3, LONG_TIMEOUTS)
+
+
+CHECKSUM, ENCRYPTION = "x-amz-checksum-sha256", "x-amz-server-side-encryption"
+POLICIES = {
+    "object lock": ("MissingContentMD5", lambda action, sent: action in ("put", "part") and CHECKSUM not in sent),
+    "no checksums": ("InvalidArgument", lambda action, sent: "x-amz-checksum" in str(sent)),
+    "no overwrites": (
+        "AccessDenied",
+        lambda action, sent: action in ("put", "complete") and "If-None-Match" not in sent,
+    ),
+    "no listing": ("AccessDenied", lambda action, sent: action == "head"),
+    "write-only": ("AccessDenied", lambda action, sent: action in ("head", "get", "delete")),
+    "encryption": ("AccessDenied", lambda action, sent: action in ("put", "create") and ENCRYPTION not in sent),
+}
+
+
+async def store_backup(s3: S3, directory: Path, *policies: str) -> ObjectStoreFiles:
+    rules = [POLICIES[name] for name in policies]
+    s3.policy = lambda action, sent: next((code for code, applies in rules if applies(action, sent)), "")
+    (directory / "part").write_bytes(CONTENT)
+    sent = FileFingerprint(size_bytes=len(CONTENT), sha256=hashlib.sha256(CONTENT).hexdigest())
+    store = ObjectStoreFiles(ObjectStoreLocation("s3", "b", ""), LONG_TIMEOUTS)
+    with patch.object(objects, "format_metadata", return_value="{}"):
+        await store.store("a", directory / "part", SimpleNamespace(suffix=".db", file=sent), lambda _: None)
+    return store
+
+
+@pytest.mark.parametrize(
+    "policies",
+    [*((name,) for name in POLICIES), ("object lock", "no overwrites", "write-only", "encryption")],
+    ids=", ".join,
+)
+async def test_backup_reaches_a_protected_bucket(
+    s3: S3, tmp_path: Path, policies: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(objects, "_PART_BYTES", 4 * CHUNK_BYTES)
+    if "encryption" in policies:
+        monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms")
+    s3.version = "v1" if "object lock" in policies else ""
+    store = await store_backup(s3, tmp_path, *policies)
+    assert (s3.objects.keys(), s3.objects["a.db"]) == ({"a.db", "a.json"}, CONTENT)
+    assert (store.is_write_only, store.keeps_versions) == ("write-only" in policies, bool(s3.version))
+
+
+async def test_denied_upload_names_the_encryption_setting(s3: S3, tmp_path: Path) -> None:
+    with pytest.raises(OrchestratorError, match=r"AccessDenied.*set AWS_SERVER_SIDE_ENCRYPTION"):
+        await store_backup(s3, tmp_path, "encryption")
+
+
+async def test_denied_delete_is_explained(s3: S3, tmp_path: Path) -> None:
+    store = await store_backup(s3, tmp_path, "write-only")
+    with pytest.raises(OrchestratorError, match=r"forbids deleting s3://b/a\.db.*omit --keep") as raised:
+        await store.remove("a.db")
+    assert "debug" not in raised.value.message.lower()
