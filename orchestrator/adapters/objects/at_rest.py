@@ -110,7 +110,7 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
     configuration: Any = document.data
     try:
         keys = tuple(
-            EncryptionKey(name, str(key["name"]), b64decode(str(key["secret"])))
+            EncryptionKey(name, str(key["name"]), b64decode(key["secret"]))
             for rule in configuration["resources"]
             for provider in rule["providers"]
             for name in _DECRYPTORS

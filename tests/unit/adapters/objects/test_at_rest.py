@@ -26,7 +26,9 @@ def test_configuration_is_read_in_any_encoding(encoding, line_end):
     assert "kkk" not in repr(keys)
 
 
-@pytest.mark.parametrize("text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", "a: *hunter2", "!hunter2 a"])
+@pytest.mark.parametrize(
+    "text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", FILE % "", "a: *hunter2", "!hunter2 a"]
+)
 def test_error_does_not_leak_invalid_configuration(text):
     with pytest.raises(UsageError, match=r"^keys\.yml") as raised:
         parse_keys(text.encode(), "keys.yml")
