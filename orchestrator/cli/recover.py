@@ -24,7 +24,7 @@ from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.point import deletion_points
 from orchestrator.core.replay.undo import parse_range
 from orchestrator.core.text import parse_seconds
-from orchestrator.errors import UsageError
+from orchestrator.errors import UsageError, suggest_retry
 from orchestrator.formats import DEFAULT_INVENTORY
 
 commands = typer.Typer()
@@ -123,6 +123,9 @@ def recover(
         typer.Option("-l", "--selector", metavar="LABELS", help="Only objects with these labels: app=web,tier!=db."),
     ] = "",
     replaces: Annotated[bool, typer.Option("--replace", help="Replace objects that differ, even newer ones.")] = False,
+    keeps_immutable: Annotated[
+        bool, typer.Option("--keep-immutable", help="With --replace or --undo: restore the fields that can change.")
+    ] = False,
     empty_volumes: Annotated[
         bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its PV is gone.")
     ] = False,
@@ -155,6 +158,8 @@ def recover(
         raise UsageError("name an object, a kind, a namespace with -n, labels with -l, or an action with --undo")
     if undo and (at or out):
         raise UsageError("--undo cannot be combined with --at or -o")
+    if keeps_immutable and not (replaces or undo):
+        raise UsageError("--keep-immutable needs --replace or --undo", suggest_retry("--replace") if not out else None)
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         raise UsageError("-o accepts only yaml, and cannot be combined with --json or --replace")
     source: SnapshotRequest | HistoryRequest | UndoRequest
@@ -166,7 +171,9 @@ def recover(
     else:
         points = [parse_at(at, namespaces)] if at else deletion_points(targets, namespaces)
         source = HistoryRequest(points, wal or (), identity)
-    selection = RecoveryRequest(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
+    selection = RecoveryRequest(
+        targets, namespaces, labels, replaces, empty_volumes, keeps_immutable, tuple(override or ())
+    )
     request = RecoverRequest(source, selection, kubeconfig, encryption_config, confirm, dry_run, show_secrets)
     if kubeconfig:  # the kubeconfig names the cluster to confirm, and the default inventory need not exist
         path = inventory if inventory.exists() or str(inventory) != DEFAULT_INVENTORY else None

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiRequest, ApiResponse
+from orchestrator.core.objects.compare import changes_nothing, decide_action
 from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES, describe_webhook_failure
+from orchestrator.core.objects.immutable import differing_parts, rejects_fields, with_part
 from orchestrator.core.objects.owners import Owner, discovery_request, live_uid, owner_request
-from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryItem
-from orchestrator.core.objects.requests import failed_webhook, rejection_message
+from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.requests import failed_webhook, get_object_request, rejection_message, write_request
 from orchestrator.core.objects.served_versions import api_group, convert_crd_to_v1, group_versions, served_version
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import THROTTLED_S
 from orchestrator.errors import RefusedError, suggest_retry
+from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.ports import ApiClient, Clock, Reporter
 
 Json = Any
@@ -73,8 +76,41 @@ class LiveApi:
             self._reported_s = now_s
             self.reporter.note(f"{done:,} of {pluralize(total, 'object')} {verb}")
 
-    async def list_all(self, path: str) -> list[Json]:
-        """List a collection page by page. If a request is refused, return the items of the earlier pages."""
+    async def get_core_objects(self, keys: Iterable[ObjectKey]) -> dict[ObjectKey, ApiResponse]:
+        """Fetch objects of the API version `v1`."""
+        keys = list(dict.fromkeys(keys))
+        return dict(zip(keys, await self.send_batched([get_object_request(key, "v1") for key in keys]), strict=True))
+
+    async def unchanged_by(self, values: ObjectsByKey, live: Mapping[ObjectKey, ApiResponse]) -> set[ObjectKey]:
+        """Return the live objects that equal these values, at least once the API server has added its defaults."""
+        items = [decide_action(key, value, live[key], replace_existing=True) for key, value in values.items()]
+        same = {item.key for item in items if item.action is RecoveryAction.SAME}
+        items = [item for item in items if item.action is RecoveryAction.REPLACE]
+        responses = await self.send_batched([write_request(item, dry_run_namespace="") for item in items], "tried")
+        pairs = zip(items, responses, strict=True)
+        return same | {item.key for item, response in pairs if changes_nothing(response, live[item.key])}
+
+    async def accepted_part(self, item: RecoveryItem, live: ApiResponse) -> tuple[Json, ApiResponse] | None:
+        """Return the live object with as much of a rejected replacement as dry runs accept, and the last one's result.
+
+        Whole parts are tried before their fields, because some fields are valid only together. Return None if a dry
+        run fails for another reason than its fields.
+        """
+        accepted, result, paths = live.body, live, differing_parts(live.body, item.value, ())
+        while paths:
+            path = paths.pop(0)
+            attempt = replace(item, value=with_part(accepted, item.value, path))
+            (response,) = await self.send_batched([write_request(attempt, dry_run_namespace="")])
+            if response.is_success:
+                accepted, result = attempt.value, response
+            elif rejects_fields(response):
+                paths += differing_parts(accepted, item.value, path)
+            else:
+                return None
+        return accepted, result
+
+    async def list_all(self, path: str) -> list[Json] | None:
+        """List a collection page by page. Return None if a request is refused."""
         items, token = list[Json](), ""
         while True:
             (response,) = await self.send_batched(
@@ -83,7 +119,7 @@ class LiveApi:
             items += response.body.get("items") or ()
             token = str((response.body.get("metadata") or {}).get("continue") or "")
             if not (response.is_success and token):
-                return items
+                return items if response.is_success else None
 
     async def to_served_versions(self, values: ObjectsByKey) -> ObjectsByKey:
         """Return the objects, each converted to an API version that the live cluster supports."""
@@ -134,7 +170,7 @@ class LiveApi:
             return rejection_message(item, response)
         if not self._webhooks:
             self._webhooks = {
-                resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}")
+                resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}") or []
                 for resource in WEBHOOK_RESOURCES
             }
         cause = rejection_message(item, response).rpartition(": ")[2]

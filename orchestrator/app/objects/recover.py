@@ -21,7 +21,7 @@ from orchestrator.app.objects.changes import UndoRequest, load_undo
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
-from orchestrator.app.objects.recovery_claims import wait_for_claims
+from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
@@ -31,12 +31,13 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.objects.compare import OVERWRITE_ADVICE
+from orchestrator.core.objects.immutable import KEEP_ADVICE
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_resource
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.recovery import RecoveryResult
 from orchestrator.engine.stop import interruption_error
-from orchestrator.errors import NextStep, suggest_external
+from orchestrator.errors import NextStep, suggest_external, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.ports import ApiClient
 
@@ -63,18 +64,23 @@ class RecoverRequest:
 async def recover_objects(request: RecoverRequest, session: Session) -> RecoveryResult:
     try:
         result, live = await _plan(request, session)
-        if request.dry_run:
-            return result
-        if result.plan.items_to_write:
+        if result.plan.items_to_write and not request.dry_run:
             with session.reporter.suspended():
                 print_summary(stderr_console(), result)
                 await confirm_name(result.cluster, request.confirm)
             outcome = await apply_recovery(live, result.plan)
             result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))
+        options = (*result.options, *(("--confirm", request.confirm) if request.confirm else ()))
+        # Only now, because the recovery may have created the workloads that use the claims.
+        result = replace(result, claim_steps=await find_claim_steps(live, result.plan, result.kubectl_options, options))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
         raise interruption_error(message) from error
+    if request.dry_run:
+        return result
     next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
+    if not next_step and any(item.reason.endswith(KEEP_ADVICE) for item in result.plan.items):
+        next_step = suggest_retry("--keep-immutable")
     next_step = next_step or _show_later_change(result.plan, request, session)
     return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
 
@@ -146,9 +152,12 @@ def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot, sess
     source, inventory = request.source, session.inventory_path
     options = ["--kubeconfig", str(request.kubeconfig)] if request.kubeconfig else []
     options += ["-i", str(inventory)] if inventory else []
-    options += ["--snapshot", source.typed] if isinstance(source, SnapshotRequest) and not snapshot.replay else []
+    if isinstance(source, SnapshotRequest):
+        options += ["--snapshot", snapshot.address]  # by then, `latest` may be newer
+    else:
+        options += ["--snapshot", source.backup.typed] if isinstance(source, UndoRequest) and source.backup else []
+        options += [word for directory in source.wal_directories for word in ("--wal", str(directory))]
     options += [word for name in request.selection.overrides for word in ("--override", name)]
     options += ["--identity", str(source.identity)] if source.identity else []
     options += ["--encryption-config", request.encryption_config] if request.encryption_config else []
-    options += ["--snapshot", snapshot.address] if snapshot.replay else []  # by then, `latest` may be newer
     return (*options, *snapshot.point_options)

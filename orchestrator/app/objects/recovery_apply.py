@@ -11,7 +11,6 @@ from itertools import groupby
 
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiResponse
-from orchestrator.core.objects.compare import decide_action
 from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.owners import attach_created_owners, live_uid, owner_references
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan, write_stage
@@ -113,11 +112,7 @@ class _RecoveryWriter:
     async def _fetch_if_identical(self, item: RecoveryItem) -> ApiResponse | None:
         """Fetch an object that has appeared since planning. Return the response only if the object is as planned."""
         (response,) = await self.live.send_batched([get_object_request(item.key, item.value["apiVersion"])])
-        return (
-            response
-            if decide_action(item.key, item.value, response, replace_existing=False).action is RecoveryAction.SAME
-            else None
-        )
+        return response if await self.live.unchanged_by({item.key: item.value}, {item.key: response}) else None
 
     def has_pending_patches(self) -> bool:
         """Return whether a written object can be patched now, to add `managedFields` or link it to a new owner."""

@@ -1,10 +1,14 @@
-"""Wait until the recovered PersistentVolumes and their claims are bound."""
+"""See to the claims after a recovery: wait until they are bound, and work out the steps for the displaced ones."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
+from itertools import groupby
+from urllib.parse import quote
 
 from orchestrator.app.objects.live_api import LiveApi
+from orchestrator.core.objects.displaced_claims import ClaimSteps, ClaimUsers, claim_steps
 from orchestrator.core.objects.recovery import RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.volumes import claim_to_bind
@@ -27,5 +31,22 @@ async def wait_for_claims(live: LiveApi, recovery: RecoveryPlan, outcome: Recove
         key: f"written, but claim {claims[key].full_name} is {phase}, not Bound; its events say why"
         for key, phase in unbound.items()
     }
-    bound = tuple(claim for key, claim in claims.items() if key not in unbound)
+    bound = tuple(sorted({claim for key, claim in claims.items() if key not in unbound}))
     return replace(outcome, failed={**outcome.failed, **failed}, bound_claims=bound)
+
+
+async def find_claim_steps(
+    live: LiveApi, recovery: RecoveryPlan, kubectl_options: Sequence[str], recover_options: Sequence[str]
+) -> tuple[ClaimSteps, ...]:
+    displaced = sorted((item for item in recovery.items if item.volumes_to_retain is not None), key=lambda i: i.key)
+    found = []
+    for namespace, claims in groupby(displaced, key=lambda item: item.key.namespace):
+        scope = f"namespaces/{quote(namespace, safe='')}"
+        paths = (f"/apis/apps/v1/{scope}/statefulsets", f"/apis/apps/v1/{scope}/deployments", f"/api/v1/{scope}/pods")
+        lists = [await live.list_all(path) for path in paths]
+        steps = claim_steps(list(claims), ClaimUsers(*(got or () for got in lists)), kubectl_options, recover_options)
+        if None in lists:
+            unchecked = "stop the pods that use the claim: the namespace's workloads could not all be listed"
+            steps = replace(steps, preconditions=(*steps.preconditions, unchecked))
+        found.append(steps)
+    return tuple(found)

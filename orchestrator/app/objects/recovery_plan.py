@@ -14,12 +14,14 @@ from orchestrator.app.objects.live_api import LiveApi, require_conclusive_respon
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
-from orchestrator.core.objects.compare import changes_nothing, decide_action, protect_later_change
+from orchestrator.core.objects.compare import UndoTarget, decide_action, is_newer_than_wal, protect_later_change
 from orchestrator.core.objects.dependencies import (
     CLUSTER_ROLE_BINDINGS,
     cluster_wide_dependencies,
     token_service_account,
 )
+from orchestrator.core.objects.displaced_claims import displaced_volumes, plan_displaced_claim
+from orchestrator.core.objects.immutable import plan_partial_replacement, rejects_fields
 from orchestrator.core.objects.owners import (
     distinct_owners,
     managed_fields_to_restore,
@@ -52,8 +54,10 @@ from orchestrator.core.objects.service_addresses import (
 from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.core.objects.volumes import (
     claim_of,
+    plan_rebinding,
     plan_volume_binding,
     requested_volume,
+    stored_binding,
     unbound_volume,
     with_live_claim,
 )
@@ -118,11 +122,12 @@ class _RecoveryPlanner:
         )
         chosen = {key: value for key, value in chosen.items() if key not in needed}
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
+        items = await self._with_displaced_claims(items)
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
         items = await self._with_addresses(await self._with_volumes(self._with_owners(items, live_owners)))
-        items, refused = await self._dry_run(await self._with_live_claims(items))
+        items, refused = await self._dry_run([*await self._with_live_claims(items), *await self._rebindings(items)])
         ordered = sort_for_writing(
             (*map(self._with_changed_fields, items), *selection.unreadable, *map(RecoveryItem, skips, skips.values()))
         )
@@ -170,13 +175,8 @@ class _RecoveryPlanner:
             elif item.action is RecoveryAction.CREATE and (account := token_service_account(item.key, item.value)):
                 needed[item.key] = account
         needed = {key: dependency for key, dependency in needed.items() if dependency not in planned}
-        responses = dict(
-            zip(
-                needed,
-                await self.live.send_batched([get_object_request(key, "v1") for key in needed.values()]),
-                strict=True,
-            )
-        )
+        live = await self.live.get_core_objects(needed.values())
+        responses = {key: live[dependency] for key, dependency in needed.items()}
         for key, response in responses.items():
             require_conclusive_response(kubectl_name(needed[key]), response)
         gone = {key: needed[key] for key, response in responses.items() if response.status == _NOT_FOUND.status}
@@ -194,12 +194,13 @@ class _RecoveryPlanner:
     async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
         """Compare each object with its live counterpart, and return an item with the action to take."""
         await self._fetch_live(values)
-        unchanged = await self._differ_only_by_defaults(values)
+        unchanged = await self.live.unchanged_by({key: self.stored[key] for key in values}, self.responses)
+        targets = await self._undo_targets(values)
         items = []
         for key in values:
             value, definition = self.stored[key], parent_objects.get(ObjectKey(CRDS, "", key.resource))
             with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
-            live, target = self.responses[key], (self.request.undo or {}).get(key)
+            live, target = self.responses[key], targets.get(key)
             # An undo replaces what the action changed, but never a namespace or a CRD that its objects only need.
             replaces = self.request.replaces if self.request.undo is None else target is not None
             item = decide_action(key, value, live, replace_existing=replaces, with_status=with_status)
@@ -212,19 +213,52 @@ class _RecoveryPlanner:
             items.append(replace(item, snapshot_uid=uid, managed_fields=managers, was_encrypted=was_encrypted))
         return items
 
-    async def _differ_only_by_defaults(self, values: ObjectsByKey) -> set[ObjectKey]:
-        """Return the objects that look different, but that the API server would store as they already are."""
-        items = [decide_action(key, self.stored[key], self.responses[key], replace_existing=True) for key in values]
-        items = [item for item in items if item.action is RecoveryAction.REPLACE]
-        responses = await self.live.send_batched([write_request(item, dry_run_namespace="") for item in items], "tried")
-        pairs = zip(items, responses, strict=True)
-        return {item.key for item, response in pairs if changes_nothing(response, self.responses[item.key])}
+    async def _undo_targets(self, keys: Collection[ObjectKey]) -> dict[ObjectKey, UndoTarget]:
+        """Return the objects' targets. If the WAL's last value lacks only defaults, the live object stands for it."""
+        targets = {key: target for key, target in (self.request.undo or {}).items() if key in keys}
+        latest = {
+            key: target.latest
+            for key, target in targets.items()
+            if target.latest and is_newer_than_wal(target, self.responses[key])
+        }
+        unchanged = await self.live.unchanged_by(latest, self.responses)
+        return targets | {key: replace(targets[key], latest=self.responses[key].body) for key in unchanged}
+
+    async def _with_displaced_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        volumes = {
+            item.key: [ObjectKey(VOLUMES, "", name) for name in names]
+            for item in items
+            if (names := displaced_volumes(item.key, self.stored[item.key], self.responses[item.key]))
+        }
+        live = await self.live.get_core_objects(key for keys in volumes.values() for key in keys)
+        stored, empty = await self.source.read_supporting(live), self.request.empty_volumes
+        displaced = {
+            claim: plan_displaced_claim(
+                claim, {key.name: live[key] for key in keys}, stored.get(keys[0]), allow_empty=empty
+            )
+            for claim, keys in volumes.items()
+        }
+        return [displaced.get(item.key, item) for item in items]
 
     async def _with_live_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         claims = {item.key: claim for item in items if (claim := claim_of(item))}
-        responses = await self.live.send_batched([get_object_request(claim, "v1") for claim in claims.values()])
-        live = dict(zip(claims, responses, strict=True))
-        return [with_live_claim(item, live[item.key]) if claim_of(item) else item for item in items]
+        live = await self.live.get_core_objects(claims.values())
+        return [with_live_claim(item, live[claims[item.key]]) if claim_of(item) else item for item in items]
+
+    async def _rebindings(self, items: Sequence[RecoveryItem]) -> list[RecoveryItem]:
+        """Return the repairs of broken bindings whose volume is not written anyway."""
+        left_alone = (RecoveryAction.SAME, RecoveryAction.DIFFERS)
+        excluded = {item.key for item in items if item.key.resource == VOLUMES and item.action not in left_alone}
+        bindings = {
+            pair
+            for item in items
+            if item.key not in excluded and item.action is not RecoveryAction.CONFLICT
+            if (pair := stored_binding(item.key, self.stored[item.key], self.responses[item.key]))
+            if pair[0] not in excluded
+        }
+        live = await self.live.get_core_objects(key for pair in bindings for key in pair)
+        repairs = (plan_rebinding(volume, live[volume], claim, live[claim]) for volume, claim in bindings)
+        return [repair for repair in repairs if repair]
 
     def _with_owners(self, items: list[RecoveryItem], live_owners: Mapping[tuple[str, str], str]) -> list[RecoveryItem]:
         """Return the items with owner references that fit the live cluster, and with dependents before owners."""
@@ -237,14 +271,13 @@ class _RecoveryPlanner:
     async def _with_volumes(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Add the changes to PersistentVolumes that are needed to bind each recreated PVC to its old data."""
         keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := requested_volume(item))}
-        responses = await self.live.send_batched([get_object_request(key, "v1") for key in keys.values()])
-        live_volumes, stored = dict(zip(keys, responses, strict=True)), await self.source.read_supporting(keys.values())
+        live, stored = await self.live.get_core_objects(keys.values()), await self.source.read_supporting(keys.values())
         self.stored |= stored
         planned: list[RecoveryItem] = []
         for item in items:
             name, empty = requested_volume(item), self.request.empty_volumes
             planned += (
-                plan_volume_binding(item, live_volumes[name], stored.get(keys[name]), allow_empty=empty)
+                plan_volume_binding(item, live[keys[name]], stored.get(keys[name]), allow_empty=empty)
                 if name
                 else (item,)
             )
@@ -253,7 +286,7 @@ class _RecoveryPlanner:
     async def _with_addresses(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Give each recreated Service its old IP addresses and node ports, unless another Service has taken them."""
         is_needed = any(item.key.resource == SERVICES and item.action is RecoveryAction.CREATE for item in items)
-        address_holders = services_by_address(await self.live.list_all("/api/v1/services")) if is_needed else {}
+        address_holders = services_by_address(await self.live.list_all("/api/v1/services") or ()) if is_needed else {}
         return [
             with_old_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
             if item.key.resource == SERVICES
@@ -270,6 +303,7 @@ class _RecoveryPlanner:
         new_definitions = {
             item.key.name for item in items if item.action is RecoveryAction.CREATE and item.key.resource == CRDS
         }
+        replaced = {item.key for item in items if item.action is RecoveryAction.REPLACE}
         pending = [item for item in items if item.action in WRITE_ACTIONS and item.key.resource not in new_definitions]
         amended, refused = dict[ObjectKey, RecoveryItem](), dict[ObjectKey, str]()
         while pending:
@@ -285,6 +319,12 @@ class _RecoveryPlanner:
                 if changed := without_rejected_address(item, response):
                     amended[item.key] = changed
                     pending.append(changed)
+                elif ObjectKey(CRDS, "", item.key.resource) not in replaced and (  # the old CRD may have other rules
+                    partial := await self._partial_replacement(item, response)
+                ):
+                    amended[item.key] = partial
+                    if partial.action is RecoveryAction.CONFLICT:
+                        refused[item.key] = await self.live.explain_rejection(item, response)
                 elif not (
                     response.is_success
                     or response.status == 429
@@ -299,6 +339,14 @@ class _RecoveryPlanner:
                     else:
                         refused[item.key] = reason
         return [amended.get(item.key, item) for item in items], refused
+
+    async def _partial_replacement(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
+        """Return what becomes of a replacement that the dry run rejected only for some of its fields."""
+        if item.action is not RecoveryAction.REPLACE or not rejects_fields(response):
+            return None
+        live = self.responses[item.key]
+        part = await self.live.accepted_part(item, live)
+        return plan_partial_replacement(item, *part, live, is_allowed=self.request.keeps_immutable) if part else None
 
     def _with_changed_fields(self, item: RecoveryItem) -> RecoveryItem:
         if item.action is not RecoveryAction.CREATE:

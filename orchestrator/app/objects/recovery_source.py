@@ -30,6 +30,7 @@ class RecoveryRequest:
         labels: A label selector.
         replaces: Whether a live object is replaced if it differs from the object in the snapshot.
         empty_volumes: Whether a PersistentVolumeClaim may get a new, empty volume if its old volume is gone.
+        keeps_immutable: Whether a replacement may leave out the fields that the API server does not let change.
         overrides: The names of the checks to override.
         undo: For `--undo`, the objects to return. ``resources`` and ``namespaces`` have already narrowed them.
     """
@@ -39,6 +40,7 @@ class RecoveryRequest:
     labels: str = ""
     replaces: bool = False
     empty_volumes: bool = False
+    keeps_immutable: bool = False
     overrides: tuple[str, ...] = ()
     undo: Mapping[ObjectKey, UndoTarget] | None = None
 

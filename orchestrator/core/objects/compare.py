@@ -13,10 +13,12 @@ from orchestrator.core.objects.sanitize import (
     LAST_APPLIED_ANNOTATION,
     SYSTEM_ANNOTATIONS,
     built_in_kind,
+    is_generated_job_label,
     is_generated_token,
     manifest_for_apply,
     manifest_for_create,
 )
+from orchestrator.core.objects.volumes import is_retained, reserved_claim
 from orchestrator.core.text import to_int
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -59,6 +61,10 @@ class UndoTarget:
     later_edit: str
 
 
+def is_newer_than_wal(target: UndoTarget, live: ApiResponse) -> bool:
+    return live.is_success and to_int(str(live.body["metadata"].get("resourceVersion"))) > target.known_revision
+
+
 def protect_later_change(item: RecoveryItem, target: UndoTarget, live: ApiResponse) -> RecoveryItem:
     """Turn a write into a conflict, unless the live object is as the action and the controllers left it."""
     if item.action not in WRITE_ACTIONS:
@@ -68,8 +74,8 @@ def protect_later_change(item: RecoveryItem, target: UndoTarget, live: ApiRespon
     elif not live.is_success:
         change = "deleted since"
     else:
-        is_known = to_int(str(live.body["metadata"].get("resourceVersion"))) <= target.known_revision
-        change = "" if is_known or has_same_content(target.latest, live.body) else "changed after the end of the WAL"
+        is_changed = is_newer_than_wal(target, live) and not has_same_content(target.latest, live.body)
+        change = "changed after the end of the WAL" if is_changed else ""
     if reason := target.later_edit or change:
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{reason}; {OVERWRITE_ADVICE}")
     return item
@@ -90,10 +96,10 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
     if not changed_paths:
         return RecoveryItem(key, RecoveryAction.SAME)
     reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
-    if conflict := _binding_conflict(desired, live, replaces=replaces):
-        return RecoveryItem(key, RecoveryAction.CONFLICT, conflict)
     if not replaces:
         return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
+    if built_in_kind(live) == "PersistentVolume" and (conflict := _volume_conflict(desired, live)):
+        return RecoveryItem(key, RecoveryAction.CONFLICT, conflict)
     # The next `kubectl apply` removes a field only if this annotation has it.
     if last_applied := (value["metadata"].get("annotations") or {}).get(LAST_APPLIED_ANNOTATION):
         annotations = {**desired["metadata"].get("annotations", {}), LAST_APPLIED_ANNOTATION: last_applied}
@@ -106,19 +112,15 @@ def changes_nothing(dry_run: ApiResponse, live: ApiResponse) -> bool:
     return dry_run.is_success and "metadata" in dry_run.body and has_same_content(dry_run.body, live.body)
 
 
-def _binding_conflict(desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> str:
-    """Return why a claim or a volume cannot get its old partner back, or an empty string."""
-    if built_in_kind(live) == "PersistentVolumeClaim":
-        old, new = (value.get("spec", {}).get("volumeName") for value in (desired, live))
-        if old and new and old != new:
-            return (
-                f"it uses volume {new}, but its data was on {old}; if that disk still exists, stop the claim's pods, "
-                f"save what you need from {new}, delete the claim, and recover it before the pods start"
-            )
-    if built_in_kind(live) == "PersistentVolume" and replaces:
-        old, new = (value.get("spec", {}).get("claimRef") or {} for value in (desired, live))
-        if new.get("uid") and any(old.get(part) != new.get(part) for part in ("namespace", "name")):
-            return f"it belongs to {new.get('namespace')}/{new.get('name')}, which would lose it"
+def _volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> str:
+    """Return why replacing a volume would do harm, or an empty string."""
+    claim = reserved_claim(live)
+    if not claim or not live["spec"]["claimRef"].get("uid"):
+        return ""
+    if claim != reserved_claim(desired):
+        return f"it belongs to {claim.full_name}, which would lose it"
+    if (live.get("status") or {}).get("phase") != "Bound" and is_retained(live) and not is_retained(desired):
+        return f"its old reclaim policy would delete its data: recover the claim {claim.full_name} first"
     return ""
 
 
@@ -151,7 +153,9 @@ def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[
         body["spec"] = {**body["spec"], "claimRef": live["spec"]["claimRef"]}
     if built_in_kind(live) == "Job" and not live["spec"].get("manualSelector"):
         # The selector and its labels are generated only on creation, and are immutable.
-        template, labels = body["spec"]["template"], live["spec"]["template"]["metadata"].get("labels")
+        template, live_labels = body["spec"]["template"], live["spec"]["template"]["metadata"].get("labels") or {}
+        labels = {name: text for name, text in live_labels.items() if is_generated_job_label(name)}
+        labels |= template["metadata"]["labels"]
         template = {**template, "metadata": {**template["metadata"], "labels": labels}}
         body["spec"] = {**body["spec"], "selector": live["spec"].get("selector"), "template": template}
     if live.get("kind") == "ServiceAccount":

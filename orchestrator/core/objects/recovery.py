@@ -66,6 +66,9 @@ class RecoveryItem:
         changed_fields: The paths of the fields whose written value differs from the value in the snapshot.
         is_waiting: Whether the object can be written but will not work yet, such as a PVC whose volume is gone.
         was_encrypted: Whether the object was encrypted at rest in the snapshot.
+        claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
+        volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
+            reclaim policy would destroy their data. None for any other object.
     """
 
     key: ObjectKey
@@ -79,6 +82,8 @@ class RecoveryItem:
     changed_fields: tuple[str, ...] = ()
     is_waiting: bool = False
     was_encrypted: bool = False
+    claim_to_bind: ObjectKey | None = None
+    volumes_to_retain: tuple[str, ...] | None = None
 
     @property
     def is_secret(self) -> bool:

@@ -69,6 +69,10 @@ def is_generated_token(name: str, account: str) -> bool:
     return _TOKEN_SUFFIX.fullmatch(name.removeprefix(account)) is not None
 
 
+def is_generated_job_label(name: str) -> bool:
+    return name.removeprefix("batch.kubernetes.io/") in ("controller-uid", "job-name")
+
+
 def manifest_for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
     """Return the object without the fields that the cluster added, ready for `kubectl apply`.
 
@@ -145,7 +149,7 @@ def _clean_job_template(template: Mapping[str, Json]) -> dict[str, Json]:
     """Return a Job's pod template without the labels that refer to the old Job."""
     metadata = _without(template.get("metadata") or {}, "creationTimestamp")
     labels = metadata.get("labels") or {}
-    kept_labels = {name: text for name, text in labels.items() if not name.endswith(("controller-uid", "job-name"))}
+    kept_labels = {name: text for name, text in labels.items() if not is_generated_job_label(name)}
     return {**template, "metadata": metadata | {"labels": kept_labels}}
 
 

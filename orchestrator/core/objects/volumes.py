@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.objects.owners import live_uid
 from orchestrator.core.objects.recovery import VOLUME_CLAIMS, VOLUMES, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import manifest_for_create
 from orchestrator.kubernetes.registry import ObjectKey
@@ -38,31 +39,76 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
     return str((live.body.get("spec") or {}).get("volumeName") or "")
 
 
+def is_retained(volume: Mapping[str, Json]) -> bool:
+    """Return whether a volume's data outlives its claim."""
+    return bool((volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Retain")
+
+
+def reserved_claim(volume: Mapping[str, Json]) -> ObjectKey | None:
+    reference = (volume.get("spec") or {}).get("claimRef") or {}
+    name = reference.get("name")
+    return ObjectKey(VOLUME_CLAIMS, reference.get("namespace", ""), name) if name else None
+
+
 def claim_of(item: RecoveryItem) -> ObjectKey | None:
     """Return the PVC that the item's volume is reserved for, if the item writes one."""
-    reference = item.value.get("spec", {}).get("claimRef") if item.key.resource == VOLUMES else None
-    if not reference or not reference.get("name"):
-        return None
-    return ObjectKey(VOLUME_CLAIMS, reference.get("namespace", ""), reference["name"])
+    return reserved_claim(item.value) if item.key.resource == VOLUMES else None
 
 
 def with_live_claim(volume: RecoveryItem, claim: ApiResponse) -> RecoveryItem:
     """Give a volume the UID of the live PVC that uses it. Kubernetes binds a Lost PVC again only by its UID."""
     if not claim.is_success and claim.status != 404:
         return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its claim: {claim.message}")
-    if not claim.is_success or claim.body["spec"].get("volumeName") != volume.key.name:
+    if not _requests(claim, volume.key.name):
         return volume
     spec = volume.value["spec"]
     reference = {**spec["claimRef"], "uid": claim.body["metadata"]["uid"]}
-    return replace(volume, value={**volume.value, "spec": {**spec, "claimRef": reference}})
+    value = {**volume.value, "spec": {**spec, "claimRef": reference}}
+    return replace(volume, value=value, claim_to_bind=claim_of(volume))
+
+
+def stored_binding(key: ObjectKey, stored: Mapping[str, Json], live: ApiResponse) -> tuple[ObjectKey, ObjectKey] | None:
+    """Return the volume and the PVC of the snapshot's binding, if this live volume or PVC is not Bound."""
+    if key.resource not in (VOLUMES, VOLUME_CLAIMS) or not live.is_success:
+        return None
+    if (live.body.get("status") or {}).get("phase") == "Bound":
+        return None
+    if key.resource == VOLUMES:
+        return (key, claim) if (claim := reserved_claim(stored)) else None
+    name = (stored.get("spec") or {}).get("volumeName")
+    return (ObjectKey(VOLUMES, "", name), key) if name else None
+
+
+def plan_rebinding(
+    key: ObjectKey, volume: ApiResponse, claim_key: ObjectKey, claim: ApiResponse
+) -> RecoveryItem | None:
+    """Return the repair of a live volume and a live PVC that name each other, but without the PVC's UID."""
+    if not (volume.is_success and reserved_claim(volume.body) == claim_key and _requests(claim, key.name)):
+        return None
+    uid = claim.body["metadata"]["uid"]
+    if volume.body["spec"]["claimRef"].get("uid") == uid:
+        return None
+    return replace(_reconnection(key, volume, claim_key, uid), claim_to_bind=claim_key)
+
+
+def _requests(claim: ApiResponse, volume: str) -> bool:
+    # A PVC that is being deleted does not count: its end would release the volume, and may delete the data.
+    return bool(live_uid(claim)) and claim.body["spec"].get("volumeName") == volume
+
+
+def _reconnection(key: ObjectKey, volume: ApiResponse, claim: ObjectKey, uid: str | None) -> RecoveryItem:
+    body = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"resourceVersion": volume.body["metadata"]["resourceVersion"]},
+        "spec": {"claimRef": {"uid": uid, "resourceVersion": None}},
+    }
+    return RecoveryItem(key, RecoveryAction.RECONNECT, f"to {claim.full_name}", body)
 
 
 def claim_to_bind(item: RecoveryItem) -> ObjectKey | None:
     """Return the PVC that must become Bound once the item is written."""
-    if requested_volume(item):
-        return None if item.is_waiting else item.key
-    claim = claim_of(item) if item.action is RecoveryAction.CREATE else None
-    return claim if claim and item.value["spec"]["claimRef"].get("uid") else None
+    return item.key if requested_volume(item) and not item.is_waiting else item.claim_to_bind
 
 
 def plan_volume_binding(
@@ -87,11 +133,8 @@ def plan_volume_binding(
             return (replace(claim, reason=reason, is_waiting=True),)
         if not claim_ref.get("uid"):
             return (claim,)
-        released = {"spec": {"claimRef": {"uid": None, "resourceVersion": None}}}
-        version = {"metadata": {"resourceVersion": live.body["metadata"]["resourceVersion"]}}
-        body = {"apiVersion": "v1", "kind": "PersistentVolume", **released, **version}
-        return RecoveryItem(key, RecoveryAction.RECONNECT, f"to {claim.key.full_name}", body), claim
-    if stored and stored["spec"].get("persistentVolumeReclaimPolicy") == "Retain" and live.status == 404:
+        return _reconnection(key, live, claim.key, None), claim
+    if stored and is_retained(stored) and live.status == 404:
         return RecoveryItem(key, RecoveryAction.CREATE, "its disk must still exist", manifest_for_create(stored)), claim
     if not allow_empty:
         reason = f"its volume {name} is gone: the claim stays pending (see --empty-volumes)"

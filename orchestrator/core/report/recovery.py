@@ -12,6 +12,7 @@ from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.objects.displaced_claims import ClaimSteps
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.report.output import Lines, Summary
@@ -64,6 +65,9 @@ class RecoveryDocument(Document):
         written: The number of objects that were written, or null for a plan.
         cluster_check: A warning if the snapshot may come from another cluster. Otherwise it is empty.
         delete_commands: For `--undo`, the commands that delete the objects that the action created.
+        bound_claims: The PersistentVolumeClaims that were seen Bound after the writes, as `NAMESPACE/NAME`.
+        claim_commands: The commands that, in this order, give claims that were created again their old volumes.
+        claim_preconditions: What must be done before those commands.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -75,6 +79,9 @@ class RecoveryDocument(Document):
     cluster_check: str
     missing: tuple[MissingObject, ...]
     delete_commands: tuple[str, ...] = ()
+    bound_claims: tuple[str, ...] = ()
+    claim_commands: tuple[str, ...] = ()
+    claim_preconditions: tuple[str, ...] = ()
 
 
 _ACTION_LINES = {
@@ -197,6 +204,7 @@ def recovery_json(
         written=None if outcome is None else len(recovery.items_to_write) - len(outcome.failed),
         objects=tuple(rows),
         cluster_check=recovery.cluster_check,
+        bound_claims=tuple(key.full_name for key in result.bound_claims),
         missing=tuple(
             MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(dependent))
             for key, dependent in recovery.missing_dependencies.items()
@@ -222,6 +230,7 @@ class RecoveryResult(Summary):
     options: tuple[str, ...] = ()
     created: tuple[ObjectKey, ...] = ()
     kubectl_options: tuple[str, ...] = ()
+    claim_steps: tuple[ClaimSteps, ...] = ()
     error: OrchestratorError | None = None
 
     def delete_commands(self) -> tuple[str, ...]:
@@ -252,11 +261,24 @@ class RecoveryResult(Summary):
             text = f"the action also created {pluralize(len(self.created), 'object')}; to delete what it created:"
             created = [("not deleted", text), *(("", command) for command in self.delete_commands())]
         if self.outcome is None:
-            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *created, *hints)
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *created, *hints, *self._claim_lines())
         # If a dependency is missing, the error suggests the command.
         hints = [] if self.plan.missing_dependencies else hints
-        return (*recovery_result_lines(self.plan, self.outcome), *created, *hints)
+        return (*recovery_result_lines(self.plan, self.outcome), *created, *hints, *self._claim_lines())
+
+    def _claim_lines(self) -> Iterator[tuple[str, str]]:
+        for steps in self.claim_steps:
+            yield "old data", f"to get it back, run these on {self.cluster} in order, and stop if one fails:"
+            yield from (("first", text) for text in steps.preconditions)
+            yield from (("", command) for command in steps.commands)
+            yield "", "what was written since stays on the new volumes, which become Released"
 
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
-        return document.model_copy(update={"replay": self.replay, "delete_commands": self.delete_commands()})
+        added = {
+            "replay": self.replay,
+            "delete_commands": self.delete_commands(),
+            "claim_commands": tuple(command for steps in self.claim_steps for command in steps.commands),
+            "claim_preconditions": tuple(text for steps in self.claim_steps for text in steps.preconditions),
+        }
+        return document.model_copy(update=added)

@@ -156,6 +156,12 @@ def test_volume_that_is_also_selected_is_still_reconnected() -> None:
     assert sort_for_writing((first, claim, RecoveryItem(first.key, RecoveryAction.SAME))) == (first, claim)
 
 
+def test_released_volume_does_not_get_a_policy_that_deletes_it() -> None:
+    released = ApiResponse(200, volume(OLD_CLAIM_REF) | {"status": {"phase": "Released"}})
+    item = decide_action(DEPLOYMENT, volume(OLD_CLAIM_REF, "Delete"), released, replace_existing=True)
+    assert (item.action, "would delete its data" in item.reason) == (RecoveryAction.CONFLICT, True)
+
+
 @pytest.mark.parametrize("status", [403, 429, 500])
 def test_unreadable_volume_is_a_conflict(status: int) -> None:
     (claim,) = plan_volume_binding(CLAIM, ApiResponse(status), volume(OLD_CLAIM_REF), allow_empty=True)
