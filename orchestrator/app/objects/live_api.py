@@ -102,7 +102,7 @@ class LiveApi:
             attempt = replace(item, value=with_part(accepted, item.value, path))
             (response,) = await self.send_batched([write_request(attempt, dry_run_namespace="")])
             if response.is_success:
-                accepted, result = attempt.value, response
+                accepted, result = dict(attempt.value), response
             elif rejects_fields(response):
                 paths += differing_parts(accepted, item.value, path)
             else:
