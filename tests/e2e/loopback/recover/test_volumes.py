@@ -79,7 +79,6 @@ def test_printed_steps_give_a_stateful_set_its_old_volume(plane: ControlPlane) -
 
     ended = orchestrator(plane, *recover)
     assert (ended.code, "it uses volume new, but its data was on old" in ended.err) == (3, True), ended
-    print(ended.out, ended.err)
     for program, *words in map(shlex.split, re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out, re.MULTILINE)):
         if program == "kubectl":
             plane.kubectl(*words)
