@@ -19,6 +19,7 @@ from orchestrator.adapters.ssh.config import DEFAULT_PORT
 from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError
+from orchestrator.core.inventory.ssh_command import SshRoute
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",
@@ -174,33 +175,30 @@ class HostKeyCheck(asyncssh.SSHClient):
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.proxy_command or endpoint.settings.host_key_alias:  # ssh-keyscan supports neither
-            scan = shlex.join((*_ssh_argv(endpoint, "-o", "StrictHostKeyChecking=ask"), "true"))
+            scan = shlex.join((*_route(endpoint).argv("-o", "StrictHostKeyChecking=ask"), "true"))
         elif endpoint.via:  # a bastion may forward connections, but run no ssh-keyscan
-            scan = shlex.join((*_ssh_argv(endpoint, "-o", "StrictHostKeyChecking=accept-new"), "true"))
+            scan = shlex.join((*_route(endpoint).argv("-o", "StrictHostKeyChecking=accept-new"), "true"))
         return (
             "compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console, then add it:"
             f" {scan}"
         )
 
 
-def _ssh_argv(endpoint: Endpoint, *options: str) -> tuple[str, ...]:
-    """Return the `ssh` command that takes our route to the endpoint, with the settings that only the inventory has."""
-    argv = ["ssh"]
-    if endpoint.configs != default_configs():
-        argv += ["-F", *(endpoint.configs or ("/dev/null",))]
-    argv += [*options, "-p", str(endpoint.port)]
-    if endpoint.user:
-        argv += ["-l", endpoint.user]
-    if endpoint.required_key:
-        argv += ["-i", endpoint.required_key]
+def _route(endpoint: Endpoint) -> SshRoute:
+    """Return our route to the endpoint, with the settings that only the inventory has."""
     settings = endpoint.settings
-    if len(endpoint.known_hosts) > len((*settings.user_known_hosts_file, *settings.global_known_hosts_file)):
-        files = " ".join(f'"{path}"' for path in endpoint.known_hosts)
-        argv += ["-o", f"UserKnownHostsFile={files}".replace("%", "%%")]
-    if endpoint.via:  # -J cannot name a bastion's key
-        forward = _ssh_argv(endpoint.via, "-W", f"[{settings.hostname}]:{endpoint.port}")
-        argv += ["-o", f"ProxyCommand={shlex.join(forward)}".replace("%", "%%")]
-    return (*argv, endpoint.address)
+    has_own_files = len(endpoint.known_hosts) > len(
+        (*settings.user_known_hosts_file, *settings.global_known_hosts_file)
+    )
+    return SshRoute(
+        endpoint.address,
+        endpoint.user,
+        endpoint.port,
+        endpoint.required_key,
+        config=None if endpoint.configs == default_configs() else next(iter(endpoint.configs), "none"),
+        known_hosts=tuple(map(str, endpoint.known_hosts)) if has_own_files else (),
+        via=_route(endpoint.via) if endpoint.via else None,
+    )
 
 
 class _KnownHosts:

@@ -14,6 +14,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import pod_of
 from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.finding import Finding, Severity, warn
 from orchestrator.core.text import format_duration, format_utc, join_names, shell_line
 from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
@@ -300,17 +301,5 @@ def _age_remark(case: _Case) -> str:
 
 
 def _suggest_ssh(inventory: Inventory, host: Host, script: str) -> NextStep:
-    ssh_options = ["-t", *(("-F", host.config) if host.config else ()), *(("-i", host.key) if host.key else ())]
-    ssh_options += ["-p", str(host.port)] if host.port else []
-    ssh_options += ["-o", f"UserKnownHostsFile={host.known_hosts[0]}"] if host.known_hosts else []
-    if jumps := inventory.bastions_to(host):
-        ssh_options += [
-            "-J",
-            ",".join(_ssh_destination(jump) + (f":{jump.port}" if jump.port else "") for jump in jumps),
-        ]
     as_root = script if host.user == "root" else shell_line(("sudo", "sh", "-c", script))
-    return suggest_external("ssh", *ssh_options, _ssh_destination(host), as_root)
-
-
-def _ssh_destination(host: Host) -> str:
-    return f"{host.user}@{host.address}" if host.user else host.address
+    return suggest_external(*SshRoute.to(host, inventory).argv("-t"), as_root)

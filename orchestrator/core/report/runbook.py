@@ -15,7 +15,7 @@ from itertools import groupby, zip_longest
 from jinja2 import DictLoader, Environment, StrictUndefined
 
 from orchestrator.core.inventory.declared import Sudo
-from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName
@@ -122,20 +122,7 @@ def _over_ssh(plan: Plan, host: str, command: str) -> str:
     target = plan.inventory.host(host)
     if target.user != "root" and target.sudo is not Sudo.NEVER:
         command = f"sudo {command}"
-    jumps = ",".join(
-        _login(jump) + (f":{jump.port}" if jump.port else "") for jump in plan.inventory.bastions_to(target)
-    )
-    argv = ["ssh"]
-    argv += ["-F", str(target.config)] if target.config else []
-    argv += ["-i", str(target.key)] if target.key else []
-    argv += [f"-oUserKnownHostsFile={' '.join(map(str, target.known_hosts))}"] if target.known_hosts else []
-    argv += ["-p", str(target.port)] if target.port else []
-    argv += ["-J", jumps] if jumps else []
-    return shell_line((*argv, _login(target), command))
-
-
-def _login(host: Host) -> str:
-    return f"{host.user}@{host.address}" if host.user else str(host.address)
+    return shell_line((*SshRoute.to(target, plan.inventory).argv(), command))
 
 
 # --- Phases ---------------------------------------------------------------------------------------------

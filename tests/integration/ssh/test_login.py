@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from itertools import accumulate
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -18,6 +19,7 @@ from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.outcome import ActionResult, Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
@@ -555,3 +557,28 @@ async def test_printed_command_adds_a_key_behind_a_bastion(sshd: Sshd, server: S
     assert await (await asyncio.create_subprocess_shell(command, stdin=asyncio.subprocess.DEVNULL)).wait() == 0
     async with connect(*hosts) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
+
+
+def test_suggested_ssh_command_passes_bastions_with_their_own_key(sshd: Sshd, server: Sshd) -> None:
+    target = host(sshd, jump="bastion-2")
+    second = bastion(server).model_copy(update={"name": "bastion-2", "jump": "bastion-1"})
+    argv = SshRoute.to(target, inventory(target, bastion(server), second)).argv()
+    result = subprocess.run([*argv, "echo hello"], stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    assert result.stdout == b"hello\n", result.stderr
+
+
+async def test_refusal_of_sudo_rs_is_not_a_wrong_password(
+    server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refusal = "sudo-rs: I'm sorry anna. I'm afraid I can't do that"
+    for name, text in {"id": "echo 1000", "sudo": f'echo "{refusal}" >&2; exit 1'}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setattr(server, "_path", lambda: f"{tmp_path}:/usr/bin:/bin")
+    server.stop()
+    server.start()
+    monkeypatch.setattr(Connection, "login", property(lambda _: "anna", lambda *_: None), raising=False)
+    async with ConnectionPool(inventory(host(server)), TEXTS, AsyncMock(return_value="right")) as pool:
+        output = (await log_in_all(pool, ["master-1"]))["master-1"]
+    assert isinstance(output, Output) and output.failure is Failure.SUDO
+    assert refusal in output.detail and "refused the password" not in output.detail
