@@ -140,3 +140,20 @@ def test_path_of_red_hats_sudo_is_completed(host: FakeHost) -> None:
     text = wrap_script("printenv PATH")
     result = subprocess.run(host.shell, input=text, env={"PATH": "/bin:/usr/bin"}, capture_output=True, check=True)
     assert b"/usr/local/bin" in result.stdout.split(b":")
+
+
+def test_copy_uses_containerd_although_docker_runs(host: FakeHost) -> None:
+    host.program("systemctl", "")
+    host.program("docker", "")
+    host.program(
+        "ctr",
+        """case $* in *' mount '*)
+            for target; do :; done
+            mkdir -p "$target/usr/local/bin"
+            printf '#!/bin/sh\\necho etcdutl version: 3.5.1\\n' >"$target/usr/local/bin/etcdutl"
+        esac""",
+    )
+    copy = host.folder / "etcdutl"
+    result = host.act("stage/tool.sh", place="image", path="etcd:1", copy=copy, runtime="containerd")
+    assert (result.returncode, copy.exists()) == (0, True), result.stdout + result.stderr
+    assert {call.split()[0] for call in host.calls} == {"ctr"}

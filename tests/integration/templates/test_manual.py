@@ -291,3 +291,14 @@ def test_tool_next_to_running_etcd_is_found_and_copied(host: FakeHost, snapshot:
         == 0
     )
     assert master.tool.read_bytes() == Path(path).read_bytes()
+
+
+@ONE_SHELL
+def test_staged_data_is_flushed_with_gnu_sync_beside_uutils(host: FakeHost, snapshot: Path) -> None:
+    host.program("gnusync", "")
+    host.program("sync", "")
+    master = ManualMaster(host, snapshot)
+    master.install_tool()
+    assert master.restore().returncode == 0
+    assert {call.split()[0] for call in host.calls} == {"gnusync"}
+    assert any("/snap/db" in call for call in host.calls)

@@ -255,3 +255,10 @@ def test_concurrent_runs_take_one_backup(host: FakeHost, snapshot: Path) -> None
     outputs = [process.communicate(timeout=30)[0].decode() for process in running]
     assert sorted("another" in text for text in outputs) == [False, True]
     assert len(backups(host)) == 1
+
+
+def test_backup_is_flushed_with_gnu_sync_beside_uutils(host: FakeHost, snapshot: Path) -> None:
+    host.program("gnusync", "")
+    host.program("sync", "")
+    assert run(host, script(host, snapshot)) == 0
+    assert {call.split()[0] for call in host.calls} == {"kublr", "gnusync"}

@@ -95,7 +95,7 @@ def test_retention_counts_both_kinds(host: FakeHost, snapshot: Path, key: tuple[
     host.program("age", AGE)
     assert run(host, script(host, snapshot, keep=2, encrypt_to=(key[1],))) == 0
     assert encrypted(host)[0].name == "prod-1-20210101t000000z.db.age"
-    assert [path.name for path in sorted(directory.glob("*2020*"))] == ["prod-1-20200102t000000z.db.txt"]
+    assert [path.name for path in sorted(directory.glob("*-2020*"))] == ["prod-1-20200102t000000z.db.txt"]
 
 
 @pytest.mark.parametrize(

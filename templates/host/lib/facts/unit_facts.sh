@@ -26,7 +26,7 @@ unit_facts() {
     file_number=0
     environment_files | while IFS= read -r file; do
         file_number=$((file_number + 1))
-        fact "$1_environment_$file_number" <"$file"
+        fact "$1_environment_${file_number}" <"$file"
     done
     unit_settings=$(
         printf '%s\n' "$unit_settings"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import os
 import random
@@ -9,16 +10,26 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores import objects
+from orchestrator.adapters.stores.codec import CodecOptions
 from orchestrator.adapters.stores.object_client import StoreTimeouts
 from orchestrator.adapters.stores.objects import ObjectStoreFiles
-from orchestrator.core.backups.catalog import FileFingerprint
+from orchestrator.app.backups import take
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
+from orchestrator.cli.exit import show
+from orchestrator.core.backups.catalog import FileFingerprint, describe_stored_backup
 from orchestrator.core.backups.locations import ObjectStoreLocation
-from orchestrator.errors import OrchestratorError
+from orchestrator.distros import KUBLR
+from orchestrator.errors import LoginError, OrchestratorError
+from orchestrator.ports import Connections
+from tests.support import builders
 from tests.support.ports import free_ports
 from tests.support.s3 import CHUNK_BYTES, S3, Link, serving
 
@@ -188,3 +199,35 @@ async def test_denied_delete_is_explained(s3: S3, tmp_path: Path) -> None:
     with pytest.raises(OrchestratorError, match=r"forbids deleting s3://b/a\.db.*omit --keep") as raised:
         await store.remove("a.db")
     assert "debug" not in raised.value.message.lower()
+
+
+def test_backup_is_shown_as_stored_if_keep_may_not_delete(
+    s3: S3, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    s3.policy = lambda action, sent: "AccessDenied" if action == "delete" else ""
+    facts = builders.masters()["master-1"]
+    fingerprint = {"size_bytes": len(CONTENT), "sha256": hashlib.sha256(CONTENT).hexdigest()}
+    snapshot = builders.snapshot_facts().model_copy(update=fingerprint)
+
+    async def take_snapshot(cluster, facts, spool, part, run):
+        spool.part_path(part).write_bytes(CONTENT)
+        return snapshot
+
+    old, newer = (f"prod-1-2020010{day}t000000z.db" for day in (1, 2))
+    listed = [describe_stored_backup(file, 1, b"") for file in (old, newer)]
+    observation = SimpleNamespace(facts_by_host={facts.host: facts}, reasons={})
+    monkeypatch.setattr(take, "take_snapshot", take_snapshot)
+    monkeypatch.setattr(take, "backup_candidates", lambda _: [facts])
+    monkeypatch.setattr(take, "_observe_masters", AsyncMock(return_value=observation))
+    monkeypatch.setattr(take, "backups_to_remove", lambda *_, **__: (listed[0].name,))
+    monkeypatch.setattr(ObjectStoreFiles, "list_backups", AsyncMock(return_value=listed))
+    session = Session.on(
+        Cluster(builders.inventory(), KUBLR, builders.scripts(), Connections({}), SystemClock(), QuietReporter())
+    )
+    request = take.BackupRequest(ObjectStoreLocation("s3", "b", ""), CodecOptions(), keep_count=1)
+    with pytest.raises(SystemExit) as raised:
+        show(asyncio.run(take.take_backup(request, session)), session, as_json=False)
+    out, err = capsys.readouterr()
+    assert f"s3://b/{min(s3.objects)}" in out and "removed" not in out
+    assert f"forbids deleting s3://b/{old}" in " ".join(err.split()) and "--keep" in err
+    assert raised.value.code == LoginError.exit_code

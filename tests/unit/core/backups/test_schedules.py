@@ -309,3 +309,12 @@ def test_on_failure_unit_gets_its_full_name(text: str, started: str) -> None:
 def test_invalid_unit_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match="invalid unit"):
         parse_unit(text)
+
+
+@pytest.mark.parametrize(("masters", "scheduled"), [(1, 1), (3, 2)])
+def test_up_to_two_masters_take_backups_by_default(masters: int, scheduled: int) -> None:
+    cluster, settings = builders.inventory(masters), replace(SETTINGS, master_count=None)
+    texts = render_schedule_files(
+        cluster, builders.masters(masters), KUBLR, builders.scripts(), read_templates(), settings
+    )
+    assert sum(map(bool, texts.values())) == scheduled
