@@ -100,7 +100,8 @@ class _Parser:
                 words.append(token)
         if words[:1] == ["read"]:
             events += [("write", word, []) for word in words[1:] if word.isidentifier()]
-        return events + [("call", word, []) for word in words[:1]], token
+        called = words[2:3] if words[:1] == ["fact"] else []
+        return events + [("call", word, []) for word in (*words[:1], *called)], token
 
     def compound(self, opener: str) -> list[Event]:
         head: list[Event] = [("write", self.token([]), [])] if opener == "for" else []

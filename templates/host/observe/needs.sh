@@ -9,6 +9,4 @@
 encryption_facts "$encryption"
 find_images "$hung"
 needs_facts
-for file; do
-    if [ -r "$file" ]; then sha256sum "$file"; fi
-done | fact shared_files
+shared_file_facts "$@"

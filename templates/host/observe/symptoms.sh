@@ -19,30 +19,32 @@ storage_facts() {
         echo yes | fact database_headless
     fi
     for file in "$wal"/*.wal; do
-        if [ -f "$file" ]; then echo "${file##*/}" | fact first_wal_file; fi
+        if [ -f "$file" ]; then fact first_wal_file echo "${file##*/}"; fi
         break
     done
+    begin_fact kept_data
     for kept in "$data".kr-* "$data"/.kr-*; do
         if [ -d "$kept" ]; then echo "$kept"; fi
-    done | fact kept_data
+    done
+    end_fact
 }
 
 down=
 if [ -n "$member" ]; then
     down=yes
     storage_facts
-    component_log "$etcd_unit" "$etcd_namespace" "$etcd_pod" "$etcd_container" | fact etcd_log
+    fact etcd_log component_log "$etcd_unit" "$etcd_namespace" "$etcd_pod" "$etcd_container"
 elif [ -n "$port" ] && { command -v curl || command -v openssl; } >/dev/null; then
     find_api "$port" "$@"
     if [ "$ready" != ok ] && ! needs_login; then
         down=yes
         if [ -n "$ready" ]; then echo "$address: $ready" | head -c 2000; fi | fact api_unready
-        component_log "$api_unit" "$api_namespace" "$api_pod" "$api_container" | fact api_log
+        fact api_log component_log "$api_unit" "$api_namespace" "$api_pod" "$api_container"
     fi
 fi
 if [ -n "$down" ]; then
-    unit_log "$kubelet" | fact kubelet_log
-    if [ -n "$runtime" ]; then unit_log "$runtime" | fact runtime_log; fi
+    fact kubelet_log unit_log "$kubelet"
+    if [ -n "$runtime" ]; then fact runtime_log unit_log "$runtime"; fi
     # A crash loop repeats within minutes, so an older kill explains nothing.
     timeout 5 journalctl -q -k -o cat --since=-15min 2>/dev/null | grep -aE 'Killed process [0-9]+ \((etcd|kube-apiserver)\)' |
         tail -n 10 | fact oom_kills

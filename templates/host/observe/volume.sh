@@ -17,7 +17,6 @@
 {% include "host/lib/etcd/restore_tools.sh" %}
 {% include "host/lib/facts/needs.sh" %}
 resolve_links() { readlink -f "$1" || echo "$1"; }
-mount_points() { cut -d ' ' -f 5 /proc/self/mountinfo; }
 
 find_members() {
     for db in "$data"/member/snap/db "$data"/*/member/snap/db; do
@@ -32,21 +31,21 @@ disk_facts() {
     begin_fact members_on_disk && echo "$members"
     begin_fact data_entries && ls -A "$data"
     begin_fact member_links && find "$data"/member -type l 2>/dev/null
-    begin_fact mounts_within && mount_points | grep -F "$(readlink -f "$data")/member"
+    begin_fact mounts_within && cut -d ' ' -f 5 /proc/self/mountinfo | grep -F "$data/member"
     begin_fact data_kib && du -sk --apparent-size "$data"
     begin_fact data_written && stat -c '%Y' "$data/member/snap/db" 2>/dev/null
     end_fact
     # Nothing can be renamed out of a mount point, even to another directory on the same disk.
-    if ! mount_points | grep -qxF "$(readlink -f "$data")"; then
-        stat -c '%d' "${data%/*}" | fact parent_device # the device of the parent directory
+    if ! cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$data"; then
+        fact parent_device stat -c '%d' "${data%/*}" # the device of the parent directory
     fi
 }
 
 peer_facts() {
-    query_peer /members | fact peer_members
+    fact peer_members query_peer /members
     # A running etcd locks its database. If this one is unlocked, the member runs on other data or has just exited.
     if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(query_peer /version)" ]; then
-        echo yes | fact database_unused
+        fact database_unused echo yes
     fi
 }
 
@@ -74,22 +73,22 @@ tls_facts() {
         fi
     fi
     command -v openssl >/dev/null || return 0
-    {
-        certificate "$peer_cert" <"$peer_cert"
-        if [ "$client_cert" != "$peer_cert" ]; then certificate "$client_cert" <"$client_cert"; fi
-    } 2>/dev/null | fact certificates_shown
+    begin_fact certificates_shown
+    if [ -r "$peer_cert" ]; then certificate "$peer_cert"; fi
+    if [ -r "$client_cert" ] && [ "$client_cert" != "$peer_cert" ]; then certificate "$client_cert"; fi
+    end_fact
 }
 
 client_facts() {
     # The kube-system Namespace identifies the Kubernetes cluster. It holds no secret, and every member has it.
-    query_kube_system "$prefix" | fact kube_system
+    fact kube_system query_kube_system "$prefix"
     # Each API server that uses this etcd has a lease with its address.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
     to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n') # `0` follows `/` in ASCII, so this ends the range.
-    query_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
-        fact api_leases
+    fact api_leases query_client POST /v3/kv/range \
+        "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}"
     status=$(query_client POST /v3/maintenance/status '{}')
-    echo "$status" | fact client_status
+    fact client_status echo "$status"
     case $status in
     *'"revision":'*) ;;
     *) # The gateway is off or requires a user. These two endpoints need neither.
@@ -130,7 +129,7 @@ done | sort -u | fact missing_certificates
 # A port that does not respond gets no second query, because the timeouts would add up to more than this script's limit.
 peer_version=$(query_peer /version)
 peer_exit=$?
-printf %s "$peer_version" | fact peer_version
+fact peer_version printf %s "$peer_version"
 if [ -n "$peer_version" ]; then peer_facts; fi
 # A member that started without a quorum accepts client connections but never responds. If we have already waited in
 # vain for its peer port, a short timeout is enough.
@@ -138,14 +137,14 @@ client_version=$(
     if [ -z "$peer_version" ]; then fetch_s=3; fi
     query_client GET /version
 )
-if [ -n "$client_version" ]; then query_health | fact client_health; fi
+if [ -n "$client_version" ]; then fact client_health query_health; fi
 tls_facts
 if [ -n "$client_version" ]; then
     client_facts
 elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
     query_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
 fi
-connected_clients | fact client_connections
+fact client_connections connected_clients
 
 encryption_facts "$encryption"
 begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
@@ -168,8 +167,4 @@ needs_facts
 case $(head -c 4 "$program" 2>/dev/null) in
 *ELF) tool_version "$program" | fact etcd_version ;;
 esac
-begin_fact shared_files
-for file; do
-    if [ -r "$file" ]; then sha256sum "$file"; fi
-done
-end_fact
+shared_file_facts "$@"

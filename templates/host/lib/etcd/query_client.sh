@@ -5,7 +5,8 @@
 query_client() {
     reply=$(fetch "$1" "$client_url$2" "$client_address" "$client_ca" "$client_cert" "$client_key" "${3-}" 2>/dev/null)
     code=$?
-    if [ -z "$reply" ] && [ "$code" != 28 ]; then # After a timeout (28), another certificate would not help.
+    # Another certificate would not help if nothing listens (7), or after a timeout (28).
+    if [ -z "$reply" ] && [ "$code" != 7 ] && [ "$code" != 28 ]; then
         reply=$(fetch "$1" "$client_url$2" "$client_address" "$client_ca" "$peer_cert" "$peer_key" "${3-}" 2>/dev/null)
     fi
     printf '%s\n' "$reply"

@@ -3,8 +3,8 @@
 # Prints nothing if the file cannot be read.
 encryption_facts() {
     [ -r "$1" ] || return 0
-    encryption_keys "$1" | fact encryption_keys
-    encryption_rules "$1" | fact encryption_rules
+    fact encryption_keys encryption_keys "$1"
+    fact encryption_rules encryption_rules "$1"
 }
 # encryption_rules FILE: prints the configuration in file order, as lines `resources`, `resource NAME`, `providers`,
 # `provider TYPE`, `name KEY_NAME` and `secret HASH`. HASH is a short hash of the key, which shows whether two hosts

@@ -6,8 +6,9 @@ begin_fact() { # NAME: all output until the next begin_fact or end_fact is the v
     printf '\n%s %s\n' "$mark" "$1"
 }
 end_fact() { printf '\n%s\n' "$mark"; }
-fact() { # NAME: standard input is the value of NAME.
+fact() { # NAME [COMMAND...]: the value of NAME is the output of COMMAND, or else standard input, which costs processes.
     begin_fact "$1"
-    cat
+    shift
+    if [ "$#" = 0 ]; then cat; else "$@"; fi
     end_fact
 }

@@ -46,18 +46,21 @@ host_facts() {
     end_fact
     if [ -e "$hosts" ]; then fact hosts <"$hosts"; fi
     # Print each listening (state 0A) port, converted from hex.
+    begin_fact listens
     grep -hE '^ *[0-9]+: [0-9A-F]+:[0-9A-F]+ [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null |
-        while read -r _ local _; do echo "$((0x${local##*:}))"; done | sort -un | fact listens
+        while read -r _ local _; do echo "$((0x${local##*:}))"; done | sort -un
+    end_fact
     run_facts "$state"
     # Print the revision to which each saved plan bumps etcd. A plan is one line of JSON with sorted keys. Its embedded
     # scripts cannot match, because their quotes are escaped.
-    grep -ohs '"bump":{[^}]*}' "$state"/*/plan.json | sed 's/.*"revision":\([0-9]*\).*/\1/' | fact bumped_to
+    begin_fact bumped_to && grep -ohs '"bump":{[^}]*}' "$state"/*/plan.json | sed 's/.*"revision":\([0-9]*\).*/\1/'
     begin_fact clock_last && date +%s.%N
     end_fact
 }
 # peer_names: resolves the host names in the URLs on standard input. Token issuers are skipped: they are not hosts, and a
 # failing lookup would only cost time.
 peer_names() {
+    begin_fact names
     grep -v -e --service-account-issuer -e --oidc- | grep -o 'https\{0,1\}://[^:/", ]*' |
         while read -r url; do echo "${url#*//}"; done | sort -u | # the host name without the scheme
         { # Resolve in parallel: if no name server responds, each lookup runs into its timeout.
@@ -65,5 +68,6 @@ peer_names() {
                 timeout 5 getent ahosts "$name" 2>/dev/null | while read -r address _; do echo "$name $address"; done | sort -u &
             done
             wait
-        } | fact names
+        }
+    end_fact
 }

@@ -4,17 +4,24 @@
 kubelet_facts() {
     settings=$(kubelet_settings "$1")
     [ -n "$settings" ] || return 0
-    kubelet_endpoint | fact kubelet_endpoint
-    kubelet_flag hostname-override | fact kubelet_name
-    pod_path_fact
-    image_gc_facts
-    kubeconfig=$(kubelet_flag kubeconfig)
+    kubelet_flags | {
+        read_kubelet_flags
+        endpoint=$(kubelet_endpoint)
+        fact kubelet_endpoint print_if_set "$endpoint"
+        fact kubelet_name print_if_set "$node_name"
+        pod_path_fact
+        image_gc_facts
+        kubelet_certificate_facts
+    }
+}
+print_if_set() { if [ -n "$1" ]; then echo "$1"; fi; }
+kubelet_certificate_facts() {
     kubeconfig=${kubeconfig:-/etc/kubernetes/kubelet.conf}
     if [ -r "$kubeconfig" ] && command -v openssl >/dev/null; then
         pem=$(kubeconfig_file client-certificate)
         [ -n "$pem" ] || return 0
-        echo "$pem" | certificate "$kubeconfig" | fact kubelet_certificate
-        echo "$pem" | SSL_CERT_FILE=/dev/null openssl x509 -noout -subject 2>/dev/null | fact kubelet_subject
+        fact kubelet_certificate certificate "$kubeconfig" "$pem"
+        fact kubelet_subject x509 "$kubeconfig" "$pem" -subject
     fi
 }
 # kubelet_settings UNIT: prints the command line of the running kubelet, or else its unit and environment files.
@@ -33,48 +40,65 @@ kubelet_settings() {
         grep -sv '^ *#' "$file"
     done
 }
-kubelet_flag() { # NAME: prints the flag's last value. Fails if it is missing or refers to a variable.
-    echo "$settings" | grep -oE -e "--$1[= ][^ \"';]+" | tail -n 1 | sed "s/^--$1.//" | grep -vF '$'
+kubelet_flags() { # Prints each flag that has a value on its own line.
+    echo "$settings" | grep -oE -e "--[a-z-]+(=| [^- \"';])[^ \"';]*"
+}
+read_kubelet_flags() { # Sets a variable to the last value of each flag. A value that refers to a variable is unknown.
+    kubelet_config='' drop_ins='' kubeconfig='' node_name='' runtime_kind='' endpoint='' pod_path='' gc_percent=''
+    while IFS= read -r flag; do
+        value=${flag#*[= ]}
+        case $value in '') continue ;; *'$'*) value= ;; esac
+        case ${flag%%[= ]*} in
+        --config) kubelet_config=$value ;;
+        --config-dir) drop_ins=$value ;;
+        --kubeconfig) kubeconfig=$value ;;
+        --hostname-override) node_name=$value ;;
+        --container-runtime) runtime_kind=$value ;;
+        --container-runtime-endpoint) endpoint=$value ;;
+        --pod-manifest-path) pod_path=$value ;;
+        --image-gc-high-threshold) gc_percent=$value ;;
+        esac
+    done
 }
 # kubelet_endpoint: prints the runtime endpoint, from a flag or else from the configuration file. `docker` means
 # dockershim, up to Kubernetes 1.23.
 kubelet_endpoint() {
-    if [ "$(kubelet_flag container-runtime)" = docker ]; then
+    if [ "$runtime_kind" = docker ]; then
         echo docker
-    elif ! kubelet_flag container-runtime-endpoint; then
-        grep -sho 'containerRuntimeEndpoint"*:[^,]*' "$(kubelet_flag config)"
+    elif [ -n "$endpoint" ]; then
+        echo "$endpoint"
+    else
+        grep -sho 'containerRuntimeEndpoint"*:[^,]*' "$kubelet_config"
     fi
 }
 kubelet_setting() { # KEY: prints the last value in the configuration file and its drop-ins, in YAML or JSON.
-    drop_ins=$(kubelet_flag config-dir)
-    cat "$(kubelet_flag config)" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed 's/#.*//' | tr -d "\"'\r" |
-        grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | tail -n 1 | sed 's/^[^:]*: *//'
+    cat "$kubelet_config" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed "s/#.*//; s/[\"'[:cntrl:]]//g" |
+        grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | sed -n '$s/^[^:]*: *//p'
 }
 # pod_path_fact: reports kubelet's static pod directory, but only if it is known to be unset or to differ from
 # MANIFESTS.
 pod_path_fact() {
     [ -n "$manifests" ] || return 0
-    pod_path=$(kubelet_flag pod-manifest-path) || pod_path=$(kubelet_setting staticPodPath)
-    kubelet_config=$(kubelet_flag config)
+    pod_path=${pod_path:-$(kubelet_setting staticPodPath)}
     case $pod_path in
     '') # An empty path is certain only if the configuration is readable and no flag has an unknown value.
         [ -r "$kubelet_config" ] || return 0
-        if echo "$settings" | grep -q pod-manifest-path; then return 0; fi
+        case $settings in *pod-manifest-path*) return 0 ;; esac
         ;;
     /*) ;;
     *) pod_path=${kubelet_config%/*}/$pod_path ;; # A relative path starts at the configuration file.
     esac
     if [ "${pod_path%/}" != "$manifests" ] && ! [ "$pod_path" -ef "$manifests" ]; then
-        echo "$pod_path" | fact kubelet_pod_path
+        fact kubelet_pod_path echo "$pod_path"
     fi
 }
 image_gc_facts() { # Reports the disk that holds the images, and the usage at which kubelet deletes unused ones.
-    [ -r "$(kubelet_flag config)" ] || return 0
-    { kubelet_flag image-gc-high-threshold || kubelet_setting imageGCHighThresholdPercent; } | fact image_gc_percent
-    case $(kubelet_endpoint) in
+    [ -r "$kubelet_config" ] || return 0
+    fact image_gc_percent print_if_set "${gc_percent:-$(kubelet_setting imageGCHighThresholdPercent)}"
+    case $endpoint in
     *docker*) store=/var/lib/docker ;;
     *crio*) store=/var/lib/containers/storage ;;
     *) store=/var/lib/containerd ;;
     esac
-    df -P -k "$store" 2>/dev/null | fact image_disk
+    fact image_disk df -P -k "$store" 2>/dev/null
 }

@@ -9,9 +9,9 @@
 #   image NAME FULL    a container runtime must have the image under one of these names
 #   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
 needs_facts() {
-    echo "$needs" | missing_needs | fact missing_needs
+    echo "$needs" | fact missing_needs missing_needs
     if command -v openssl >/dev/null; then
-        echo "$needs" | needed_certificates | fact needed_certificates
+        echo "$needs" | fact needed_certificates needed_certificates
     fi
     begin_fact kubeconfig_servers
     echo "$needs" | while read -r kind path _; do
@@ -44,11 +44,16 @@ needed_certificates() {
     while read -r kind need _; do
         [ -r "$need" ] || continue
         case $kind in
-        certificate) certificate "$need" <"$need" ;;
+        certificate) certificate "$need" ;;
         kubeconfig) # It may have a token instead of a certificate.
             pem=$(kubeconfig=$need && kubeconfig_file client-certificate)
-            if [ -n "$pem" ]; then echo "$pem" | certificate "$need"; fi
+            if [ -n "$pem" ]; then certificate "$need" "$pem"; fi
             ;;
         esac
     done
+}
+shared_file_facts() { # FILE...: reports the hash of each file that can be read.
+    begin_fact shared_files
+    if [ "$#" != 0 ]; then sha256sum "$@" 2>/dev/null; fi
+    end_fact
 }

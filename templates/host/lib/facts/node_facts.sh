@@ -1,17 +1,17 @@
 # node_facts: reports the health of this host's kubelet and container runtimes, and sets `hung` to the runtimes that do not
 # respond. A service that is down is not queried, because the query might start it.
 node_facts() {
-    systemctl show --property=Id,LoadState,ActiveState -- docker.service containerd.service crio.service 2>/dev/null |
-        fact runtime_units
+    fact runtime_units systemctl show --property=Id,LoadState,ActiveState -- \
+        docker.service containerd.service crio.service 2>/dev/null
     hung=$(
         print_if_hung docker /run/docker.sock docker info &
         print_if_hung containerd /run/containerd/containerd.sock ctr version &
         print_if_hung crio /run/crio/crio.sock crictl -r unix:///run/crio/crio.sock version &
         wait
     )
-    printf %s "$hung" | fact hung_runtimes
-    runtimes_with_running_pods | fact pods_run_on
-    runtimes_with_stored_pods | fact pods_ran_on
+    fact hung_runtimes printf %s "$hung"
+    fact pods_run_on runtimes_with_running_pods
+    fact pods_ran_on runtimes_with_stored_pods
     # kubelet's health port is 127.0.0.1:10248, or 0100007F:2808 in hex (Kubernetes, KubeletConfiguration, healthzPort).
     if command -v curl >/dev/null && grep -qE '^ *[0-9]+: 0100007F:2808 [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp; then
         { curl -q --silent --noproxy '*' --max-time 3 http://127.0.0.1:10248/healthz || echo "no response"; } | fact kubelet_health

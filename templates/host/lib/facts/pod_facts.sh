@@ -7,15 +7,16 @@ static_pod_facts() {
         [ -f "$file" ] || continue
         number=$((number + 1))
         if [ "$number" -le 100 ] && [ "$(wc -c <"$file")" -le 100000 ]; then
-            { echo "$file" && cat "$file"; } | fact "static_pod_$number"
+            fact "static_pod_$number" print_with_path "$file"
             pod_configs "$file"
         else
             unread="$unread$file
 "
         fi
     done
-    printf %s "$unread" | fact unread_pods
+    fact unread_pods printf %s "$unread"
 }
+print_with_path() { echo "$1" && cat "$1"; }
 # pod_configs MANIFEST: reports the files on this host that may be the --config-file of the pod's etcd. The laptop knows the
 # pod's mounts and picks one. Only files that contain etcd settings are printed.
 pod_configs() {
@@ -24,7 +25,7 @@ pod_configs() {
     mounted_files "$1" | sort -u | while read -r config; do
         if [ "$(wc -c <"$config")" -le 100000 ] && grep -qE 'client-urls|peer-urls' "$config"; then
             count=$((count + 1)) id=${number}_$count
-            { echo "$config" && cat "$config"; } | fact "pod_config_$id"
+            fact "pod_config_$id" print_with_path "$config"
         fi
     done
 }

@@ -3,10 +3,15 @@
 run_facts() {
     [ -d "$1" ] || return 0
     if [ -e "$1/hold" ]; then fact hold <"$1/hold"; fi
+    begin_fact attempts
     for folder in "$1"/*/; do
         folder=${folder%/}
-        if [ -e "$folder/attempt" ]; then echo "${folder##*/} $(cat "$folder/attempt")"; fi # RUN ATTEMPT
-    done | fact attempts
+        [ -e "$folder/attempt" ] || continue
+        newest_attempt=
+        read -r newest_attempt <"$folder/attempt"
+        echo "${folder##*/} $newest_attempt" # RUN ATTEMPT
+    done
+    end_fact
     [ -e "$1/claim" ] || return 0
     fact claim <"$1/claim"
     # Report the seconds since the laptop's last heartbeat. If the heartbeat file is missing, that laptop has finished

@@ -1,20 +1,24 @@
-# certificate PATH: describes the certificate on standard input as one tab-separated line: PATH, state, expiry and names.
-# The state is empty, `soon` (expires within 30 days), `expired` or `unread`.
+# certificate PATH [PEM]: describes the certificate PEM, or else the one in the file PATH, as one tab-separated line:
+# PATH, state, expiry and names. The state is empty, `soon` (expires within 30 days), `expired` or `unread`.
 certificate() (
-    text=$(cat) state=
-    export SSL_CERT_FILE=/dev/null # OpenSSL 3.0 takes six times as long if it loads the system's CAs.
-    details=$(echo "$text" | openssl x509 -noout -enddate -checkend 2592000 -text 2>/dev/null) || state=soon
+    state='' expiry='' names='' newline='
+'
+    details=$(x509 "$1" "${2-}" -enddate -checkend 2592000 -text -certopt no_pubkey,no_sigdump) || state=soon
     case $details in
-    *notAfter=*)
-        # `expiry` is the text from the date on; only its first line is printed. `names` is the line with the
-        # alternative names.
-        expiry=${details#*notAfter=} names=$(echo "$details" | sed -n '/Subject Alternative Name/{n;p;}')
-        if [ "$state" = soon ]; then
-            echo "$text" | openssl x509 -noout -checkend 0 >/dev/null 2>&1 || state=expired
-        fi
-        ;;
-    *) state=unread expiry= names= ;;
+    *notAfter=*) expiry=${details#*notAfter=} ;;
+    *) state=unread ;;
     esac
-    printf '%s\t%s\t%s\t%s\n' "$1" "$state" "${expiry%%
-*}" "$names"
+    case $details in *'Subject Alternative Name'*) names=${details#*Subject Alternative Name*"$newline"} ;; esac
+    if [ "$state" = soon ]; then x509 "$1" "${2-}" -checkend 0 >/dev/null || state=expired; fi
+    # Of the text from the date on, and from the names on, only the first line counts.
+    printf '%s\t%s\t%s\t%s\n' "$1" "$state" "${expiry%%"$newline"*}" "${names%%"$newline"*}"
 )
+x509() { # PATH PEM OPTION...: OpenSSL 3.0 takes six times as long if it loads the system's CAs.
+    x509_path=$1 x509_text=$2
+    shift 2
+    if [ -n "$x509_text" ]; then
+        echo "$x509_text" | SSL_CERT_FILE=/dev/null openssl x509 -noout "$@"
+    else
+        SSL_CERT_FILE=/dev/null openssl x509 -noout -inform PEM -in "$x509_path" "$@"
+    fi 2>/dev/null
+}

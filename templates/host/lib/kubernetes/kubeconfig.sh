@@ -1,10 +1,10 @@
 # Reads the file in the variable `kubeconfig`. Secrets pass only through builtins and pipes, never through arguments.
 kubeconfig_value() { # NAME: prints each value of that key on its own line.
-    sed -n "s/^[ -]*$1:[[:space:]]*//p" "$kubeconfig" | tr -d "\"'\r"
+    sed -n "/^[ -]*$1:[[:space:]]*/{ s///; s/[\"'[:cntrl:]]//g; p; }" "$kubeconfig"
 }
 referenced_file() { # NAME: prints the content of the file whose path is the value of that key.
     path=$(kubeconfig_value "$1")
-    case $path in '' | /*) ;; *) path=${kubeconfig%/*}/$path ;; esac # A relative path starts at the kubeconfig.
+    case $path in '') return 1 ;; /*) ;; *) path=${kubeconfig%/*}/$path ;; esac # A relative path starts at the kubeconfig.
     cat -- "$path" 2>/dev/null
 }
 kubeconfig_file() { # NAME: prints a file that the kubeconfig embeds in base64, or refers to.
