@@ -100,6 +100,8 @@ class _Parser:
                 words.append(token)
         if words[:1] == ["read"]:
             events += [("write", word, []) for word in words[1:] if word.isidentifier()]
+        if words[:1] == ["side_by_side"]:
+            events += [("subshell", "", [("call", word, [])]) for word in words[1:3]]
         called = words[2:3] if words[:1] == ["fact"] else []
         return events + [("call", word, []) for word in (*words[:1], *called)], token
 

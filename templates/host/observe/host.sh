@@ -11,20 +11,26 @@
 {% include "host/lib/facts/pod_facts.sh" %}
 {% include "host/lib/facts/unit_facts.sh" %}
 {% include "host/lib/facts/archiver_facts.sh" %}
-host_facts "$@"
-node_facts
-archiver_facts "$state"/wal-*.sh
-if [ -n "$kubelet" ]; then (kubelet_facts "$kubelet"); fi
-if [ -n "$manifests" ]; then static_pod_facts; fi
-if [ -n "$agent" ]; then agent_facts "$@"; fi
-if [ -n "$api_unit" ]; then unit_facts api "$api_unit"; fi
-if [ -n "$etcd_unit" ]; then etcd_unit_facts; fi
-# Resolve the host names in every file that may configure etcd.
-{
-    if [ -n "$manifests" ]; then
-        cat "$manifests"/* "$manifests".kr-*/*
-        for file in "$manifests"/*; do pod_configs "$file"; done
-    fi
-    if [ -n "$etcd_unit" ]; then echo "$unit_settings"; fi
-    if [ -f "$config" ]; then cat "$config"; fi
-} 2>/dev/null | head -c 1000000 | peer_names
+{% include "host/lib/facts/side_by_side.sh" %}
+configuration_facts() {
+    host_facts "$@"
+    archiver_facts "$state"/wal-*.sh
+    if [ -n "$kubelet" ]; then kubelet_facts "$kubelet"; fi
+    if [ -n "$manifests" ]; then static_pod_facts; fi
+    if [ -n "$api_unit" ]; then unit_facts api "$api_unit"; fi
+    if [ -n "$etcd_unit" ]; then etcd_unit_facts; fi
+    # Resolve the host names in every file that may configure etcd.
+    {
+        if [ -n "$manifests" ]; then
+            cat "$manifests"/* "$manifests".kr-*/*
+            for file in "$manifests"/*; do pod_configs "$file"; done
+        fi
+        if [ -n "$etcd_unit" ]; then echo "$unit_settings"; fi
+        if [ -f "$config" ]; then cat "$config"; fi
+    } 2>/dev/null | head -c 1000000 | peer_names
+}
+runtime_facts() {
+    node_facts
+    if [ -n "$agent" ]; then agent_facts "$@"; fi
+}
+side_by_side configuration_facts runtime_facts "$@"

@@ -11,6 +11,7 @@
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
@@ -110,6 +111,58 @@ connected_clients() { # Prints the address of each open connection to the client
         while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u # the remote address without its port
 }
 
+health_fact() { fact client_health query_health; }
+
+member_facts() {
+    # A port that does not respond gets no second query, because the timeouts would add up to more than the limit.
+    peer_version=$(query_peer /version)
+    peer_exit=$?
+    fact peer_version printf %s "$peer_version"
+    if [ -n "$peer_version" ]; then peer_facts; fi
+    # A member that started without a quorum accepts client connections but never responds. If we have already waited in
+    # vain for its peer port, a short timeout is enough.
+    client_version=$(
+        if [ -z "$peer_version" ]; then fetch_s=3; fi
+        query_client GET /version
+    )
+    tls_facts
+    if [ -n "$client_version" ]; then
+        side_by_side client_facts health_fact # Without a quorum, the health check takes seconds.
+    elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
+        fact peer_hashkv query_peer /members/hashkv '{"revision":0}'
+    fi
+    fact client_connections connected_clients
+}
+
+installation_facts() { # SHARED_FILE...
+    if [ -d "$data" ]; then disk_facts; fi
+    for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
+        [ -r "$file" ] || echo "$file"
+    done | sort -u | fact missing_certificates
+    encryption_facts "$encryption"
+    begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
+    begin_fact database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
+    end_fact
+    if [ -n "$wal" ]; then
+        { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
+    fi
+    begin_fact versions
+    for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
+    end_fact
+    if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
+        timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
+    fi
+    find_images "$hung"
+    begin_fact tools && restore_tools "$member" "$image" "$full_image"
+    end_fact
+    needs_facts
+    # Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
+    case $(head -c 4 "$program" 2>/dev/null) in
+    *ELF) tool_version "$program" | fact etcd_version ;;
+    esac
+    shared_file_facts "$@"
+}
+
 # Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.
 data=$(resolve_links "$data")
 members=$(find_members)
@@ -121,50 +174,4 @@ if [ -n "$wal" ]; then wal=$(resolve_links "$wal"); fi
 begin_fact real_paths
 printf 'data %s\nmember %s\nwal %s\n' "$data" "$member" "$wal"
 end_fact
-if [ -d "$data" ]; then disk_facts; fi
-for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
-    [ -r "$file" ] || echo "$file"
-done | sort -u | fact missing_certificates
-
-# A port that does not respond gets no second query, because the timeouts would add up to more than this script's limit.
-peer_version=$(query_peer /version)
-peer_exit=$?
-fact peer_version printf %s "$peer_version"
-if [ -n "$peer_version" ]; then peer_facts; fi
-# A member that started without a quorum accepts client connections but never responds. If we have already waited in
-# vain for its peer port, a short timeout is enough.
-client_version=$(
-    if [ -z "$peer_version" ]; then fetch_s=3; fi
-    query_client GET /version
-)
-if [ -n "$client_version" ]; then fact client_health query_health; fi
-tls_facts
-if [ -n "$client_version" ]; then
-    client_facts
-elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
-    query_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
-fi
-fact client_connections connected_clients
-
-encryption_facts "$encryption"
-begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
-begin_fact database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
-end_fact
-if [ -n "$wal" ]; then
-    { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
-fi
-begin_fact versions
-for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
-end_fact
-if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
-    timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
-fi
-find_images "$hung"
-begin_fact tools && restore_tools "$member" "$image" "$full_image"
-end_fact
-needs_facts
-# Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
-case $(head -c 4 "$program" 2>/dev/null) in
-*ELF) tool_version "$program" | fact etcd_version ;;
-esac
-shared_file_facts "$@"
+side_by_side member_facts installation_facts "$@"

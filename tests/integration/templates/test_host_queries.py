@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 
 import pytest
 
+from orchestrator.adapters.templates import read_templates
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.inventory.declared import Paths
@@ -258,3 +260,10 @@ def test_unresponsive_member_is_queried_once_per_port(host: FakeHost) -> None:
         "https://127.0.0.1:2380/version",
         "https://127.0.0.1:2379/version",
     ]
+
+
+@pytest.mark.parametrize(("functions", "code"), [("whole whole", 0), ("whole cut", 1), ("cut whole", 1)])
+def test_query_fails_if_one_of_its_halves_is_cut_short(host: FakeHost, functions: str, code: int) -> None:
+    library = "".join(read_templates()[f"host/lib/facts/{name}.sh"] for name in ("facts", "side_by_side"))
+    text = f"{library}whole() {{ fact a echo 1; }}\ncut() {{ whole; exit 2; }}\nside_by_side {functions}"
+    assert subprocess.run((*host.shell, "-c", text), check=False).returncode == code
