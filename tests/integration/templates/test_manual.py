@@ -271,7 +271,8 @@ def test_tool_next_to_running_etcd_is_found_and_copied(host: FakeHost, snapshot:
         url = master.member.peer_url
         values = volume_values(host.member.parent, host.member, url, master.member.client_url)
         facts = host.facts("observe/volume.sh", **values)
-        assert int(facts["database_bytes"]) == (host.member / "snap/db").stat().st_size
+    # The database of an etcd that has just started may still grow.
+    assert 0 < int(facts["database_bytes"]) <= (host.member / "snap/db").stat().st_size
     tools = parse_tools(facts["tools"])
     assert [(tool.place, tool.version) for tool in tools] == [(ToolLocation.HOST, snapshots.INSTALLED_VERSION)] * 2
     assert [Path(tool.path).name for tool in tools] == ["etcdutl", "etcdctl"]
