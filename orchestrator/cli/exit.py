@@ -39,7 +39,11 @@ def run_command(
 ) -> Outcome:
     """Run the use case within the session. If it fails or is interrupted, print the error and exit."""
 
-    async def work() -> Outcome:
+    # The task does not return the outcome: when `asyncio.run` restores SIGINT's handler, Python builds the `repr` of
+    # the task with its result, which takes seconds for a large one.
+    outcomes: list[Outcome] = []
+
+    async def work() -> None:
         async with session:
             try:
                 outcome = await use_case(request, session)
@@ -48,11 +52,12 @@ def run_command(
                 raise
             if isinstance(outcome, Result) and outcome.error:
                 await _add_down_components(outcome.error, session)
-            return outcome
+            outcomes.append(outcome)
 
     try:
         with _treat_signals_as_ctrl_c():
-            return asyncio.run(work())
+            asyncio.run(work())
+        return outcomes[0]
     except OrchestratorError as error:
         fail(error, session.suggested_inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):

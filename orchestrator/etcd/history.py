@@ -15,9 +15,10 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, Protocol
 
-from orchestrator.etcd import keyspace, wire
+from orchestrator.etcd import keyspace
 from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.keyspace import REVISION_BYTES, main_revision
+from orchestrator.etcd.messages import DecodeError, KeyValue
 from orchestrator.etcd.snapshot import ParsedSnapshot
 
 NO_POSITION = -1
@@ -49,11 +50,16 @@ class KeyVersion(NamedTuple):
 
     def encode(self) -> bytes:
         key, created, modified, version, value, lease = self
-        varint = wire.encode_varint
-        if key and created and modified and version and value and not lease:  # the usual case, twice as fast
-            numbers = varint(created), varint(modified), varint(version)
-            return b"\x0a%b%b\x10%b\x18%b\x20%b\x2a%b%b" % (varint(len(key)), key, *numbers, varint(len(value)), value)
-        return wire.encode(*(field for field in enumerate(self, 1) if field[1]))  # type: ignore[arg-type]
+        message = KeyValue(  # etcd omits what is empty or 0
+            key=key or None,
+            create_revision=created or None,
+            mod_revision=modified or None,
+            version=version or None,
+            value=value or None,
+            lease=lease or None,
+        )
+        encoded: bytes = message.SerializeToString()
+        return encoded
 
 
 def revision_key(main: int, sub: int = 0, *, is_deletion: bool = False) -> bytes:
@@ -71,17 +77,12 @@ def decode_version(entry: memoryview) -> KeyVersion:
     """Decode an entry of the bucket ``key``. Raises ``CorruptError``."""
     revision, pair = split_entry(entry)
     try:
-        fields = dict(wire.fields(pair))
-    except wire.WireError as error:
+        stored = KeyValue.FromString(pair.tobytes())
+    except DecodeError as error:
         raise CorruptError(f"bucket 'key': a value is not an mvccpb.KeyValue: {error}") from error
-
-    def number(field: int) -> int:
-        return wire.signed(value) if isinstance(value := fields.get(field), int) else 0
-
-    def data(field: int) -> bytes:
-        return value.tobytes() if isinstance(value := fields.get(field), memoryview) else b""
-
-    return KeyVersion(data(1), number(2), main_revision(revision), number(4), data(5), number(6))
+    return KeyVersion(
+        stored.key, stored.create_revision, main_revision(revision), stored.version, stored.value, stored.lease
+    )
 
 
 class History:

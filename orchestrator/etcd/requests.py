@@ -1,29 +1,34 @@
 """Decode the client requests in Raft entries.
 
 Any field that is not known here raises ``UnsupportedError``, because it could change what the request does.
-
-Source: etcd v3.6.16 api/etcdserverpb/{raft_internal,rpc}.proto.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from enum import IntEnum
-from itertools import count
+from itertools import islice
 from typing import NamedTuple
 
-from orchestrator.etcd import wire
+from google.protobuf.unknown_fields import UnknownFieldSet
 
-_V2_REQUEST, _HEADER = 2, 100
-_WITHOUT_EFFECT = frozenset((3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900))
-"""Requests that change no key: reads, lease checkpoints, logins, and the versions and attributes of members."""
+from orchestrator.etcd import wire
+from orchestrator.etcd.messages import WITHOUT_EFFECT, DecodeError, Message, parse_request
+
+_ID, _V2_REQUEST, _TXN, _HEADER = 1, 2, 6, 100
+_MALFORMED = "a malformed request"
 _AUTH_CHANGES = range(1000, 1300)
 _MAX_NESTING = 16
 _MAX_TXN_PARTS = 100_000
 """The limit on the conditions and operations in one request, nested ones included. etcd's default limit is 128 for each
 list of a transaction."""
-_HIGHEST_REQUEST, _RANGE_END = 9999, 64
-_EMPTY = memoryview(b"")
+_HIGHEST_REQUEST = 9999
+_TOO_DEEP = f"a transaction that is nested more than {_MAX_NESTING} times"
+_UNKNOWN_IN = {
+    "Txn": "a transaction with an unknown field",
+    "Compare": "a comparison with an unknown field",
+    "Operation": "a transaction with an unknown operation",
+}
 
 
 class UnsupportedError(ValueError):
@@ -109,6 +114,7 @@ Maintenance = Compaction | LeaseGrant | LeaseRevoke | AlarmChange
 """The requests that are not key-value operations or transactions."""
 Request = Txn | Put | DeleteRange | Maintenance
 _TARGETS, _OPERATORS = dict(enumerate(CompareTarget)), dict(enumerate(CompareOperator))
+_OPERANDS = {target.value: target.name.lower() for target in CompareTarget}
 
 
 def decode_request(data: bytes) -> Request | None:
@@ -117,19 +123,22 @@ def decode_request(data: bytes) -> Request | None:
     Raises ``UnsupportedError``.
     """
     try:
-        fields = _known_fields(memoryview(data), _HIGHEST_REQUEST)
-        fields.pop(_HEADER, None)
-        fields.pop(1, None)  # the request's id
-        # An empty entry starts a leader's term.
-        # Requests of the v2 API have field 2, whether they are inside an InternalRaftRequest or stand alone.
-        if not fields or _V2_REQUEST in fields or fields.keys() <= _WITHOUT_EFFECT:
+        if len(data) > 2 * _MAX_TXN_PARTS:  # a part takes two bytes or more, and about a hundred once it is parsed
+            _require_few_parts(memoryview(data))
+        if (message := _parse_unless_v2(data)) is None:
             return None
-        ((number, body),) = fields.items()
-        return _decode(number, _message(body))
-    except UnsupportedError:
-        raise
-    except (ValueError, KeyError) as error:
-        raise UnsupportedError("a malformed request") from error
+        size_bytes = message.ByteSize()
+        message.DiscardUnknownFields()
+        if message.ByteSize() != size_bytes:
+            raise UnsupportedError(_describe_unknown(parse_request(data)))
+        bodies = [(field.number, body) for field, body in message.ListFields() if field.number not in (_ID, _HEADER)]
+        if len(bodies) == 1:
+            return _decode(*bodies[0])
+        if all(number in WITHOUT_EFFECT for number, _ in bodies):  # an empty entry starts a leader's term
+            return None
+    except (DecodeError, wire.WireError, KeyError) as error:
+        raise UnsupportedError(_MALFORMED) from error
+    raise UnsupportedError(_MALFORMED)
 
 
 def decode_sender(data: bytes) -> tuple[bytes, int]:
@@ -138,104 +147,105 @@ def decode_sender(data: bytes) -> tuple[bytes, int]:
         header = wire.nested(memoryview(data), _HEADER)
         return wire.nested(header, 2).tobytes(), wire.integer(header, 3)
     except wire.WireError as error:
-        raise UnsupportedError("a malformed request") from error
+        raise UnsupportedError(_MALFORMED) from error
 
 
-def _decode(number: int, body: memoryview) -> Request | None:
+def _parse_unless_v2(data: bytes) -> Message | None:
+    """Requests of the v2 API have field 2. One that is not inside an InternalRaftRequest may not parse as one."""
+    try:
+        message = parse_request(data)
+    except DecodeError:
+        if wire.nested(memoryview(data), _V2_REQUEST):
+            return None
+        raise
+    return None if message.HasField("v2") else message
+
+
+def _decode(number: int, body: Message) -> Request | None:
     match number:
+        case 6:
+            return _txn(body, 0)
         case 4:
             return _put(body)
         case 5:
-            return _delete_range(body)
-        case 6:
-            return _txn(body, 0, count(1))
+            return DeleteRange(body.key, body.range_end)
         case 7:
-            return Compaction(_number(_known_fields(body, 2), 1))
+            return Compaction(body.revision)
         case 8:
-            fields = _known_fields(body, 2)
-            return LeaseGrant(_number(fields, 2), _number(fields, 1))
+            return LeaseGrant(body.lease, body.ttl)
         case 9:
-            return LeaseRevoke(_number(_known_fields(body, 1), 1))
-        case 10:
-            fields = _known_fields(body, 3)
-            action, alarm = _number(fields, 1), _number(fields, 3)  # action 0 only lists the alarms
-            return AlarmChange(action == 1, _number(fields, 2), alarm) if action in (1, 2) and alarm else None
-    raise UnsupportedError(
-        "a change of etcd's users or authentication" if number in _AUTH_CHANGES else f"an unknown request ({number})"
+            return LeaseRevoke(body.lease)
+        case 10 if body.action in (1, 2) and body.alarm:  # action 0 only lists the alarms
+            return AlarmChange(body.action == 1, body.member, body.alarm)
+    return None
+
+
+def _put(put: Message) -> Put:
+    return Put(put.key, put.value, put.lease, put.ignore_value, put.ignore_lease)
+
+
+def _txn(txn: Message, depth: int) -> Txn:
+    if depth > _MAX_NESTING:
+        raise UnsupportedError(_TOO_DEEP)
+    # A slice is a list, and spares the IndexError with which the iteration of a repeated field ends.
+    return Txn(
+        [_compare(compare) for compare in txn.compare[:]],
+        [_operation(operation, depth) for operation in txn.success[:]],
+        [_operation(operation, depth) for operation in txn.failure[:]],
     )
 
 
-def _put(body: memoryview) -> Put:
-    fields = _known_fields(body, 6)
-    return Put(_bytes(fields, 1), _bytes(fields, 2), _number(fields, 3), bool(fields.get(5)), bool(fields.get(6)))
+def _compare(compare: Message) -> Compare:
+    target = compare.target
+    operand = getattr(compare, _OPERANDS[target])
+    return Compare(compare.key, compare.range_end, _TARGETS[target], _OPERATORS[compare.result], operand)
 
 
-def _delete_range(body: memoryview) -> DeleteRange:
-    fields = _known_fields(body, 3)
-    return DeleteRange(_bytes(fields, 1), _bytes(fields, 2))
+def _operation(operation: Message, depth: int) -> Operation:
+    match operation.WhichOneof("choice"):
+        case "put":
+            return _put(operation.put)
+        case "read":
+            return Read(operation.read.revision)
+        case "delete":
+            return DeleteRange(operation.delete.key, operation.delete.range_end)
+        case "txn":
+            return _txn(operation.txn, depth + 1)
+    raise UnsupportedError(_MALFORMED)
 
 
-def _txn(body: memoryview, depth: int, parts: Iterator[int]) -> Txn:
-    if depth > _MAX_NESTING:
-        raise UnsupportedError(f"a transaction that is nested more than {_MAX_NESTING} times")
-    txn = Txn([], [], [])
-    for number, value in wire.fields(body):
-        if next(parts) > _MAX_TXN_PARTS:
-            raise UnsupportedError(f"a transaction with more than {_MAX_TXN_PARTS:,} conditions and operations")
-        if number == 1:
-            txn.conditions.append(_compare(_message(value)))
-        elif number in (2, 3):
-            (txn.success if number == 2 else txn.failure).append(_operation(_message(value), depth, parts))
-        else:
-            raise UnsupportedError(f"a transaction with an unknown field ({number})")
-    return txn
+def _require_few_parts(request: memoryview) -> None:
+    if any(islice(_parts(request, _TXN, 0), _MAX_TXN_PARTS, None)):
+        raise UnsupportedError(f"a transaction with more than {_MAX_TXN_PARTS:,} conditions and operations")
 
 
-def _compare(body: memoryview) -> Compare:
-    fields = _known_fields(body, _RANGE_END)
-    range_end = _message(fields.pop(_RANGE_END, _EMPTY)).tobytes()
-    if max(fields, default=0) > 8:
-        raise UnsupportedError(f"a comparison with an unknown field ({max(fields)})")
-    target = _TARGETS[_number(fields, 2)]
-    operand = _bytes(fields, 7) if target is CompareTarget.VALUE else _number(fields, 4 + target)
-    return Compare(_bytes(fields, 3), range_end, target, _OPERATORS[_number(fields, 1)], operand)
+def _parts(message: memoryview, txn_field: int, depth: int) -> Iterator[bool]:
+    """Yield True for each condition and operation of the transactions in a request or an operation."""
+    for field, txn in wire.fields(message):
+        if field == txn_field and isinstance(txn, memoryview):
+            if depth > _MAX_NESTING:
+                raise UnsupportedError(_TOO_DEEP)
+            for number, part in wire.fields(txn):
+                yield True
+                if number in (2, 3) and isinstance(part, memoryview):
+                    yield from _parts(part, 4, depth + 1)
 
 
-def _operation(body: memoryview, depth: int, parts: Iterator[int]) -> Operation:
-    ((number, value),) = wire.fields(body)
-    match number:
-        case 1:
-            return Read(wire.integer(_message(value), 4))
-        case 2:
-            return _put(_message(value))
-        case 3:
-            return _delete_range(_message(value))
-        case 4:
-            return _txn(_message(value), depth + 1, parts)
-    raise UnsupportedError(f"a transaction with an unknown operation ({number})")
+def _describe_unknown(request: Message) -> str:
+    """Describe the first field of a request that `etcd.messages` does not know, or that has another type."""
+    message = next(message for message in _messages_in(request) if len(UnknownFieldSet(message)))
+    number, name = UnknownFieldSet(message)[0].field_number, message.DESCRIPTOR.name
+    if number in message.DESCRIPTOR.fields_by_number:
+        return _MALFORMED
+    if name == "Request" and number <= _HIGHEST_REQUEST:
+        is_auth = number in _AUTH_CHANGES
+        return "a change of etcd's users or authentication" if is_auth else f"an unknown request ({number})"
+    return f"{_UNKNOWN_IN.get(name, 'a request with an unknown field')} ({number})"
 
 
-def _known_fields(body: memoryview, highest_number: int) -> dict[int, wire.Value]:
-    fields = {}
-    for number, value in wire.fields(body):
-        if number > highest_number:
-            raise UnsupportedError(f"a request with an unknown field ({number})")
-        fields[number] = value
-    return fields
-
-
-def _message(value: wire.Value) -> memoryview:
-    if isinstance(value, int):
-        raise wire.WireError("a number where a message belongs")
-    return value
-
-
-def _bytes(fields: dict[int, wire.Value], number: int) -> bytes:
-    return _message(fields.get(number, _EMPTY)).tobytes()
-
-
-def _number(fields: dict[int, wire.Value], number: int) -> int:
-    value = fields.get(number, 0)
-    if not isinstance(value, int):
-        raise wire.WireError("a message where a number belongs")
-    return wire.signed(value)
+def _messages_in(message: Message) -> Iterator[Message]:
+    yield message
+    for field, value in message.ListFields():
+        if field.message_type:
+            for child in value if message.DESCRIPTOR.name == "Txn" else (value,):
+                yield from _messages_in(child)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import operator
 from bisect import bisect_left, insort
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import keyspace, live, wire
@@ -130,7 +130,7 @@ class StateMachine:
         """Run a request that may change keys. Like etcd, evaluate all conditions and checks before the first change."""
         if self.alarms and _needs_space(request):
             return False
-        operations = list(self._chosen_operations(request))
+        operations = self._chosen_operations(request)
         writes = [operation for operation in operations if not isinstance(operation, Read)]
         if not writes:
             return True
@@ -151,14 +151,13 @@ class StateMachine:
                     self._delete(key)
         return True
 
-    def _chosen_operations(self, operation: Operation) -> Iterator[Put | DeleteRange | Read]:
-        if isinstance(operation, Txn):
-            for nested in (
-                operation.success if all(map(self._condition_holds, operation.conditions)) else operation.failure
-            ):
-                yield from self._chosen_operations(nested)
-        else:
-            yield operation
+    def _chosen_operations(self, operation: Operation) -> list[Put | DeleteRange | Read]:
+        if not isinstance(operation, Txn):
+            return [operation]
+        chosen = []
+        for nested in operation.success if all(map(self._condition_holds, operation.conditions)) else operation.failure:
+            chosen += self._chosen_operations(nested)
+        return chosen
 
     def _condition_holds(self, condition: Compare) -> bool:
         compare = _OPERATORS[condition.operator]
@@ -200,7 +199,8 @@ class StateMachine:
         position = self.history.append(entry, self._raft_index, old.position)
         self._keys[key] = KeyState(position, new.create_revision, revision, new.version, lease)
         self._changes.append(new)
-        self._move_lease(key, old.lease, lease)
+        if old.lease or lease:
+            self._move_lease(key, old.lease, lease)
         if self._sorted_keys is not None and old is _ABSENT:
             insort(self._sorted_keys, key)
 

@@ -31,9 +31,9 @@ _MAX_TORN_BYTES = 4096
 METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
 """The types of records."""
 _LENGTH = struct.Struct("<Q")
-SHORT_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
+_SHORT_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 """Matches a varint of at most five bytes."""
-_RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (SHORT_NUMBER, SHORT_NUMBER))
+_RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_SHORT_NUMBER, _SHORT_NUMBER))
 """Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
@@ -106,27 +106,23 @@ def has_data_after_tear(unread: bytearray | memoryview, pieces: Iterable[bytes])
 
 def read_records(segment: memoryview, offset: int) -> Iterator[Record]:
     """Yield the records from ``offset`` on, up to the first malformed frame. The caller compares the checksums."""
-    size = len(segment)
-    while offset + FRAME_BYTES <= size:
-        length, frame_bytes = _frame_sizes(segment, offset)
-        start, offset = offset + FRAME_BYTES, offset + frame_bytes
-        if not length or offset > size or offset % FRAME_BYTES:
+    # The protobuf package would copy each record's data, which makes a search for a record's start quadratic.
+    size, unpack, match = len(segment), _LENGTH.unpack_from, _RECORD.match
+    while (start := offset + FRAME_BYTES) <= size:
+        (header,) = unpack(segment, offset)
+        end = start + (header & 0xFF_FFFF_FFFF_FFFF)
+        offset = end + (header >> 56 & 7)
+        if end - start > MAX_RECORD_BYTES or offset > size or offset % FRAME_BYTES:
             return
-        record = _RECORD.match(segment, start, start + length)
-        if not record:
+        if not (record := match(segment, start, end)):
             return
-        crc, data = short_number(record[2] or b""), segment[record.end() : start + length]
-        if crc >> 32 or len(data) != short_number(record[3] or b""):
+        kind, stored_crc, length = record.groups(b"")
+        crc, data = 0, segment[record.end() : end]
+        for byte in stored_crc[::-1]:
+            crc = crc << 7 | byte & 0x7F
+        if crc >> 32 or (length or b"\0") != wire.encode_varint(len(data)):
             return
-        yield record[1][0], crc, data, offset
-
-
-def short_number(varint: bytes) -> int:
-    """Decode a varint that ``SHORT_NUMBER`` has matched."""
-    number = 0
-    for byte in reversed(varint):
-        number = number << 7 | byte & 0x7F
-    return number
+        yield kind[0], crc, data, offset
 
 
 def _frame_sizes(segment: bytearray | memoryview, offset: int) -> tuple[int, int]:

@@ -9,7 +9,6 @@ therefore raises ``WalError``, in time and memory at most proportional to its si
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -18,7 +17,8 @@ from crc32c import crc32c
 
 from orchestrator.etcd import wal, wire
 from orchestrator.etcd.ids import hex_id
-from orchestrator.etcd.wal import FRAME_BYTES, SHORT_NUMBER, WalError, read_records, short_number
+from orchestrator.etcd.messages import DecodeError, parse_entry, parse_state
+from orchestrator.etcd.wal import FRAME_BYTES, WalError, read_records
 
 NORMAL, CONF_CHANGE = 0, 1
 """The types of Raft entries: a request, and a change of membership."""
@@ -28,9 +28,6 @@ _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
 """How many times ``read_last_position`` may mistake data for a record before it gives up. Each costs another pass."""
-_USUAL_ENTRY = re.compile(rb"\x08\x00\x10([\0-\x7f])\x18%b\x22%b" % (SHORT_NUMBER, SHORT_NUMBER))
-"""Matches most raftpb.Entry messages up to their data, which is faster than decoding them: term, index and length."""
-_EMPTY = memoryview(b"")
 
 
 class RaftEntry(NamedTuple):
@@ -82,12 +79,12 @@ class WalReader:
                 if kind == wal.ENTRY:
                     self._append(_decode_entry(data))
                 elif kind == wal.STATE:
-                    yield from self._commit(wire.integer(data, 3))
+                    yield from self._commit(parse_state(data.tobytes()).commit)
                 elif kind == wal.SNAPSHOT:
                     self._handle_raft_snapshot(wire.integer(data, 1), wire.integer(data, 2))
                 elif kind == wal.METADATA:
                     self.owner = _decode_owner(data)
-            except wire.WireError as error:
+            except (wire.WireError, DecodeError) as error:
                 raise WalError(f"the record at byte {end} is malformed: {error}") from error
             end = following
         rest = segment[end:]
@@ -206,17 +203,16 @@ def _is_torn(rest: memoryview) -> bool:
 
 
 def _decode_entry(record: memoryview) -> RaftEntry:
-    if (usual := _USUAL_ENTRY.match(record)) and short_number(usual[3]) == len(record) - usual.end():
-        return RaftEntry(short_number(usual[2]), usual[1][0], NORMAL, record[usual.end() :].tobytes())
-    entry = {number: value for number, value in wire.fields(record) if number <= 4}
-    kind, term, index, data = entry.get(1, 0), entry.get(2, 0), entry.get(3, 0), entry.get(4, _EMPTY)
-    if not (isinstance(kind, int) and isinstance(term, int) and isinstance(index, int)) or isinstance(data, int):
-        raise wire.WireError("it is not a Raft entry")
+    try:
+        entry = parse_entry(record.tobytes())
+    except DecodeError as error:
+        raise wire.WireError("it is not a Raft entry") from error
+    kind, term, index = entry.kind, entry.term, entry.index
     # The checksum does not cover a record's type, so one flipped bit turns a state record into an entry. Its fields
     # are then implausible for an entry.
     if kind not in (NORMAL, CONF_CHANGE) or (term | index) >> 63:
         raise wire.WireError("its type, term or index is invalid")
-    return RaftEntry(index, term, kind, data.tobytes())
+    return RaftEntry(index, term, kind, entry.data)
 
 
 def _decode_owner(metadata: memoryview) -> WalOwner:

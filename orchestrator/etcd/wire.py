@@ -107,9 +107,11 @@ def timestamp(message: memoryview, *, whole_seconds: bool = False) -> datetime:
 
 def encode_varint(number: int) -> bytes:
     """Encode a 64-bit number, which may be negative, in base 128."""
-    number &= _UINT64
-    if number < 0x80:
+    if 0 <= number < 0x80:
         return _ONE_BYTE[number]
+    if 0 <= number < 0x4000:
+        return bytes((number & 0x7F | 0x80, number >> 7))
+    number &= _UINT64
     encoded = bytearray()
     while number > 0x7F:
         encoded.append(number & 0x7F | 0x80)

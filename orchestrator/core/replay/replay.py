@@ -164,14 +164,13 @@ class Replay:
         Raises ``ForeignWalError`` or ``UnreplayableEntryError``, and then leaves the state as it was after the previous
         entry.
         """
-        if entry.raft_index <= self.index:
+        index = self.index
+        if entry.raft_index <= index:
             self._observe_overlap(entry)
-            if entry.raft_index < self.index:
+            if entry.raft_index < index:
                 return
-        require_no_gap(self.index, entry)
-        is_applied = entry.raft_index == self.index and (
-            self.last_entry is not None or self._may_be_applied_in_base(entry)
-        )
+        require_no_gap(index, entry)
+        is_applied = entry.raft_index == index and (self.last_entry is not None or self._may_be_applied_in_base(entry))
         if not self._overlap.is_checked:
             self._check_overlap(entry)
             self.cluster_id = owner.cluster_id
@@ -267,7 +266,8 @@ class Replay:
         if changes is not None and isinstance(request, Maintenance):
             self.side_effects.append((entry.raft_index, request))
         for change in changes or ():
-            self.clock.add(change.key, change.value, change.mod_revision)
+            if CLOCK_KEYS in change.key:
+                self.clock.add(change.key, change.value, change.mod_revision)
 
     def _check_expected_revision(self, txn: Txn, index: int) -> None:
         """Check that a Kubernetes update expects a revision that its key had in the replay, or else raise.

@@ -44,6 +44,7 @@ def nested_txn(depth):
         (alarm(1, member=3), AlarmChange(is_raised=True, member=3, alarm=1)),
         (b"", None),
         (encode((1, 5), (2, b"PUT"), (3, b"/0/version")), None),
+        (encode((1, 5), (2, b"PUT"), (3, b"/0/version"), (4, b"3.5.0"), (5, 0)), None),
         (encode((10, b"")), None),
         *((encode((number, b"")) + HEADER, None) for number in (3, 11, 1012, 1300, 1301)),
     ],
