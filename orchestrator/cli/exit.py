@@ -38,7 +38,6 @@ def run_command(
     use_case: Callable[[Request, Session], Awaitable[Outcome]], request: Request, session: Session
 ) -> Outcome:
     """Run the use case within the session. If it fails or is interrupted, print the error and exit."""
-
     # The task does not return the outcome: when `asyncio.run` restores SIGINT's handler, Python builds the `repr` of
     # the task with its result, which takes seconds for a large one.
     outcomes: list[Outcome] = []

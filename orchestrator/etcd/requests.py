@@ -151,7 +151,7 @@ def decode_sender(data: bytes) -> tuple[bytes, int]:
 
 
 def _parse_unless_v2(data: bytes) -> Message | None:
-    """Requests of the v2 API have field 2. One that is not inside an InternalRaftRequest may not parse as one."""
+    """Return None for a request of the v2 API. It has field 2, and need not be an InternalRaftRequest."""
     try:
         message = parse_request(data)
     except DecodeError:

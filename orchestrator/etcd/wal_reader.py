@@ -88,7 +88,7 @@ class WalReader:
                 raise WalError(f"the record at byte {end} is malformed: {error}") from error
             end = following
         rest = segment[end:]
-        if not end or (_length_without_zeros(rest) and not (is_last and _is_torn(rest))):
+        if not end or (length_without_zeros(rest) and not (is_last and _is_torn(rest))):
             raise WalError(f"the record at byte {end} is damaged: its length or its checksum is wrong")
         if is_last and 0 < self._last_index < self._last_state_commit:
             raise WalError(f"it has a gap: the entries {self._last_index + 1} to {self._last_state_commit} are missing")
@@ -147,7 +147,7 @@ def find_damage(last_segment: memoryview) -> int | None:
             break
         end, previous_crc = following, crc
     rest = last_segment[end:]
-    return end if _length_without_zeros(rest) and not _is_torn(rest) else None
+    return end if length_without_zeros(rest) and not _is_torn(rest) else None
 
 
 def without_growth(second_read: memoryview, first_damage: int) -> memoryview:
@@ -166,7 +166,7 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
     ``tail`` must start at a multiple of 8 bytes, but may start inside a record. Each record's checksum continues that
     of the previous record, so a real record boundary is one from which the following checksums match.
     """
-    view, data_end, start = memoryview(tail), _length_without_zeros(memoryview(tail)), 0
+    view, data_end, start = memoryview(tail), length_without_zeros(memoryview(tail)), 0
     false_starts = 0
     while start < data_end and false_starts < _MAX_FALSE_STARTS:
         position, previous_crc, end = None, None, start
@@ -196,7 +196,7 @@ def _is_torn(rest: memoryview) -> bool:
     """
     if wal.has_data_after_tear(rest, ()):
         return False
-    data_end = _length_without_zeros(rest)
+    data_end = length_without_zeros(rest)
     offsets = range(FRAME_BYTES, data_end, FRAME_BYTES)
     intact = next((offset for offset in offsets if next(read_records(rest, offset), None)), None)
     return intact is None or (data_end - intact <= _PAGE_BYTES and bytes(_SECTOR_BYTES) in rest[:intact].tobytes())
@@ -219,7 +219,7 @@ def _decode_owner(metadata: memoryview) -> WalOwner:
     return WalOwner(*(hex_id(wire.integer(metadata, number) % (1 << 64)) for number in (1, 2)))
 
 
-def _length_without_zeros(data: memoryview) -> int:
+def length_without_zeros(data: memoryview) -> int:
     end = len(data)
     while end:
         start = max(0, end - (1 << 20))

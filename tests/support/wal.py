@@ -119,14 +119,14 @@ def base_snapshot(values=(), **others):
     return open_buckets(base_buckets(values, **others))
 
 
-def read_copies(consumer, copies, kinds=None):
+def read_copies(consumer, copies, kinds=None, is_enough=None):
     """Feed a consumer from WALs given as {directory: {file: content}}. Return the sequence and the fetched files."""
     sources, fetched = [], []
     for directory, files in copies.items():
         kind, last = (kinds or {}).get(directory, SourceKind.LIVE), files[max(files)]
         ends = (None, None) if kind is SourceKind.ARCHIVE else (read_owner(last[:256]), read_last_position(last))
         sources.append(WalSource("", directory, kind, list_segments(files), *ends))
-    sequence = WalSequence(sources, consumer)
+    sequence = WalSequence(sources, consumer, is_enough)
     while step := sequence.next_segment():
         fetched.append((step[0].directory, step[1].sequence))
         sequence.feed(memoryview(copies[step[0].directory][step[1].file]))

@@ -1,4 +1,4 @@
-"""`make bench-replay`: `snapshot replay` against a real etcd that applies the same entries.
+"""`make bench-replay`: `snapshot replay` against a real etcd that applies the same entries, and `changes`.
 
 The base and the WAL are synthetic (see `replay_workload`). `snapshot replay` is measured as a whole process, which
 also verifies the base and writes and verifies the result. etcd is measured from its start until it has applied the
@@ -24,12 +24,14 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
 from tests.support.snapshots import tools_of
 from tools.bench.machine import describe_machine, load_average
-from tools.bench.replay_workload import BASE_ENTRY_BYTES, Workload, write_wal
+from tools.bench.replay_workload import BASE_ENTRY_BYTES, WRITES_PER_S, Workload, write_wal
 from tools.bench.usage import SAMPLE_S, ProcessUsage, anonymous_bytes, measure_command
 
 ETCD_VERSION = "3.6.16"
 BASE_BYTES, SEGMENT_BYTES, SEGMENTS = 200_000_000, 64_000_000, 5
 ETCD, REPLAY, CONFIRMED, SHORT = "etcd", "snapshot replay", "snapshot replay --etcd", "snapshot replay, a tenth"
+EARLY, ALL_CHANGES, RECENT_CHANGES = "snapshot replay, nine revisions", "changes", "changes --deleted -n NS --since 5m"
+_START_S = 1_600_000_000
 _PEER_SOCKET, _TIMEOUT_S = "peer:0", 300.0
 
 
@@ -47,23 +49,28 @@ class Inputs:
 def generate(directory: Path, scale: float) -> Inputs:
     """Write the base, the WAL, and a WAL with only the first tenth of its entries."""
     base, wal, short_wal = directory / "base.db", directory / "long", directory / "short"
-    workload, segment_bytes = Workload(int(BASE_BYTES * scale / BASE_ENTRY_BYTES)), int(SEGMENT_BYTES * scale)
+    workload = Workload(int(BASE_BYTES * scale / BASE_ENTRY_BYTES), _START_S)
+    segment_bytes = int(SEGMENT_BYTES * scale)
     workload.write_base(base)
     requests = write_wal(wal, workload.requests(), segment_bytes, SEGMENTS)
     write_wal(short_wal, requests, segment_bytes, SEGMENTS / 10)
     return Inputs(base, wal, short_wal, requests, workload.revision)
 
 
-def measure_replay(base: Path, wal: Path, etcd: Path | None = None) -> tuple[ProcessUsage, int]:
+def measure_replay(base: Path, wal: Path, etcd: Path | None = None, point: str = "end") -> tuple[ProcessUsage, int]:
     """Run `snapshot replay`, and return its resources and the revision that it has reached."""
     result = base.with_name("result.db")
     # Without --etcd, an etcd on the PATH would confirm the replay.
     argv = ["env", f"TMPDIR={base.parent}", *([] if etcd else [f"PATH={wal}"]), sys.executable, "-m", "orchestrator"]
-    argv += ["snapshot", "replay", str(base), "--wal", str(wal), "--at", "end", "--to", str(result), "--quiet"]
+    argv += ["snapshot", "replay", str(base), "--wal", str(wal), "--at", point, "--to", str(result), "--quiet"]
     usage = measure_command([*argv, *(["--etcd", str(etcd)] if etcd else [])])
     revision = open_snapshot(result).facts.revision
     result.unlink()
     return usage, revision
+
+
+def measure_changes(wal: Path, *options: str) -> ProcessUsage:
+    return measure_command([sys.executable, "-m", "orchestrator", "changes", "--wal", str(wal), "--quiet", *options])
 
 
 def prepare_data_directory(directory: Path, base: Path, requests: Sequence[bytes]) -> None:
@@ -124,6 +131,11 @@ def measure_variants(inputs: Inputs, etcd: Path) -> dict[str, ProcessUsage]:
         if revision != inputs.revision:
             raise RuntimeError(f"{name} has reached revision {revision}, not {inputs.revision}")
     usages[SHORT], _ = measure_replay(inputs.base, inputs.short_wal)
+    early = str(open_snapshot(inputs.base).facts.revision + 9)
+    usages[EARLY], _ = measure_replay(inputs.base, inputs.wal, point=early)
+    usages[ALL_CHANGES] = measure_changes(inputs.wal)
+    period_s = int(time.time() - (_START_S + inputs.revision / WRITES_PER_S)) + 300  # the WAL's last five minutes
+    usages[RECENT_CHANGES] = measure_changes(inputs.wal, "--deleted", "-n", "namespace-07", f"--since={period_s}s")
     return usages
 
 

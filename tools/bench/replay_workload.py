@@ -18,7 +18,7 @@ from tests.support.wal import BASE_INDEX, CLUSTER, START_S, TERM, kubernetes_wri
 BASE_VALUE_BYTES = 1850
 BASE_ENTRY_BYTES = 2048
 """What one object takes in the base, with its key and its share of a page."""
-COMPACT_EVERY = 3000
+COMPACT_EVERY, WRITES_PER_S = 3000, 20
 _NODES, _PAGE_BYTES = 200, 4096
 _LEADER_LEASES = (b"kube-controller-manager", b"kube-scheduler")
 
@@ -26,8 +26,8 @@ _LEADER_LEASES = (b"kube-controller-manager", b"kube-scheduler")
 class Workload:
     """A seeded cluster that knows the mod revision of each key, so that all its conditional writes succeed."""
 
-    def __init__(self, objects: int) -> None:
-        self.revision = 1
+    def __init__(self, objects: int, start_s: float = START_S) -> None:
+        self.revision, self._start_s = 1, start_s
         self._objects = objects
         self._random = random.Random(0)
         self._mod_revisions: dict[bytes, int] = {}
@@ -58,7 +58,7 @@ class Workload:
 
     def _next_change(self) -> tuple[bytes, bytes | None]:
         """Return a key and its new value, or None for a deletion."""
-        share, time_s = self._random.random(), START_S + self.revision / 20
+        share, time_s = self._random.random(), self._start_s + self.revision / WRITES_PER_S
         if share < 0.05:
             name = self._random.choice(_LEADER_LEASES)
             return b"/registry/leases/kube-system/" + name, self._lease(name, time_s)

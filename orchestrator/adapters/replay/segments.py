@@ -13,7 +13,13 @@ from orchestrator.core.replay.sources import TAIL_BYTES, SourceKind, WalSource, 
 from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalError
-from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, WalOwner, read_last_position, read_owner
+from orchestrator.etcd.wal_reader import (
+    MAX_SEGMENT_BYTES,
+    WalOwner,
+    length_without_zeros,
+    read_last_position,
+    read_owner,
+)
 
 
 def find_local_sources(directory: Path) -> list[WalSource]:
@@ -53,15 +59,16 @@ def _read_source(directory: Path) -> WalSource | None:
 
 
 def _read_owner_and_end(segment: Path) -> tuple[WalOwner | None, tuple[int, int] | None]:
-    content = read_segment_file(segment).rstrip(b"\0")
-    tail = content[max(0, len(content) - TAIL_BYTES) // 8 * 8 :] + bytes(8)  # the last frame may end with zeros
+    content = read_segment_file(segment)
+    end = length_without_zeros(memoryview(content))
+    tail = content[max(0, end - TAIL_BYTES) // 8 * 8 : end] + bytes(8)  # the last frame may end with zeros
     return read_owner(content[:256]), read_last_position(tail)
 
 
-def read_segment_file(path: Path) -> bytes:
+def read_segment_file(path: Path, head_bytes: int | None = None) -> bytes:
     """Read a segment file, up to one byte past the size limit so that an oversized file is detected. Raises OSError."""
     with path.open("rb") as file:
-        return file.read(min(path.stat().st_size, MAX_SEGMENT_BYTES + 1))
+        return file.read(min(path.stat().st_size, head_bytes or MAX_SEGMENT_BYTES + 1))
 
 
 def unpack_segment(stored: bytes, name: str, identity: Path | None = None) -> memoryview:

@@ -74,14 +74,21 @@ class _Log:
 
     @classmethod
     async def read(
-        cls, request: LogRequest, kinds: str, keys: KeySource, session: Session, present: ParsedSnapshot | None = None
+        cls,
+        request: LogRequest,
+        kinds: str,
+        keys: KeySource,
+        session: Session,
+        present: ParsedSnapshot | None = None,
+        since_s: float | None = None,
     ) -> _Log:
         source = await load_snapshot(request.backup, session) if request.backup else None
         backup = open_snapshot(source.path, allow_unhashed=True) if source else None
         address = source.address if source else ""
         cluster = None if request.wal_directories else await session.cluster()
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
-        writes = await session.cleanup.enter_async_context(infer_writes(wal, key_filter(kinds), session.new_spool()))
+        inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
+        writes = await session.cleanup.enter_async_context(inferring)
         if any(write.value and encryption_key_name(write.value) for write in writes.log.writes()):
             await keys.fetch()
         notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
@@ -108,7 +115,7 @@ class _Log:
 
     async def find_actions(self, wanted: ChangeFilter, first: int) -> ActionFinder:
         log = self.writes.log
-        earlier = earlier_values(log, self.snapshots)
+        earlier = {**self.writes.earlier, **earlier_values(log, self.snapshots)}
         if any(map(encryption_key_name, earlier.values())):
             await self.keys.fetch()
         with interruptible():
@@ -160,8 +167,12 @@ class ChangesRequest:
 
 async def find_changes(request: ChangesRequest, session: Session) -> ChangesResult:
     keys = await KeySource.open(request.encryption_config, session)
-    log = await _Log.read(request.source, request.kinds, keys, session)
-    wanted, writes = request.wanted, log.writes
+    wanted = request.wanted
+    # Only the whole WAL has every CRD that may define a kind.
+    is_built_in = all(find_resource(word, {*BUILT_IN_RESOURCES}) for word in request.kinds.split(",") if word)
+    start_s = wanted.since_s - HELM_WAIT_S if wanted.since_s is not None and is_built_in else None
+    log = await _Log.read(request.source, request.kinds, keys, session, since_s=start_s)
+    writes = log.writes
     if request.kinds:
         wanted = replace(wanted, resources=await log.resolve_kinds(request.kinds))
     first = _first_revision(log, wanted.since_s)
@@ -177,7 +188,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
     style = ActionFormat(log.reader, options, request.show_secrets, write_yaml if request.shows_diffs else None)
     with interruptible():
         changes = list_changes(writes.log.writes(), writes.prefix, wanted, keys.known.try_decrypt)
-        document = changes_document(changes, writes.log, writes.sources, log.notes, options)
+        document = changes_document(changes, writes.log, writes.sources, log.notes, options, writes.beginning)
         actions = tuple(style.entry(action, edits) for action, edits in listed)
     document = document.model_copy(update={"actions": actions, "unattributed": found.unattributed})
     return ChangesResult(document, request.lists_writes, session.has_inventory)

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.archives import find_archives
+from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import WalSource
-from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.core.replay.window import replaced_revisions, segments_in_order
+from orchestrator.errors import RefusedError, UsageError, suggest_command
+from orchestrator.etcd.history import ScratchFile
+from orchestrator.etcd.wal import WalError
 from orchestrator.kubernetes.registry import KeyCounter
 
 _USUAL_VOTERS = 3
@@ -31,6 +35,8 @@ class WalWrites:
         gap: What is missing between the first write and the last; empty if nothing is.
         end_note: Why there may be later writes; empty if there are none.
         start_note: Why there may be earlier writes, in copies that were not read; empty if there are none.
+        beginning: If only the recent writes were read, the first ones of the WAL, which show how far back it reaches.
+        earlier: If only the recent writes were read, the values that their keys had before them.
     """
 
     log: InferredLog
@@ -39,6 +45,8 @@ class WalWrites:
     gap: str
     end_note: str
     start_note: str = ""
+    beginning: InferredLog | None = None
+    earlier: Mapping[bytes, bytes] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,14 +59,62 @@ class History:
 
 
 @asynccontextmanager
-async def infer_writes(wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool) -> AsyncIterator[WalWrites]:
-    """Read the cluster's newest WAL, as far back as any member or archive has it. Raises RefusedError."""
+async def infer_writes(
+    wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool, since_s: float | None = None
+) -> AsyncIterator[WalWrites]:
+    """Read the cluster's newest WAL, as far back as any member or archive has it. Raises RefusedError.
+
+    The writes before ``since_s`` may be left out. If anything is irregular, such as a gap or a clock, none are.
+    """
     if not wal.sources:
         raise RefusedError(
             f"no WAL was found: {wal.unread_note or 'the masters have no data'}", suggest_command("check")
         )
-    async with infer_history(wal, group_by_history(wal.sources)[0], is_wanted, spool) as history:
+    peers = group_by_history(wal.sources)[0]
+    if since_s is not None:
+        with open_scratch(spool.path) as scratch:
+            if recent := await _infer_recent(wal, peers, is_wanted, since_s, scratch, spool):
+                yield recent
+                return
+    async with infer_history(wal, peers, is_wanted, spool) as history:
         yield history.writes
+
+
+async def _infer_recent(
+    wal: WalAccess,
+    peers: Sequence[WalSource],
+    is_wanted: Callable[[bytes], bool],
+    since_s: float,
+    scratch: ScratchFile,
+    spool: Spool,
+) -> WalWrites | None:
+    archives, notes = await find_archives(wal, peers)
+    search, keys = SegmentSearch(wal, segments_in_order(peers[0], archives), spool), KeyCounter()
+    with suppress(WalError, UsageError):
+        if not (index := await search.index_before(since_s)):
+            return None
+        inference = WriteInference(scratch, _counting(is_wanted, keys), index, _count_voters(wal))
+        sequence = await wal.read(inference, [*peers, *archives], archives)
+        log = inference.finish()
+        if sequence.stop_reason or log.clock.was_set_back or (log.clock.first_time_s or math.inf) > since_s:
+            return None
+        earlier = await search.earlier_values(replaced_revisions(log), index + 1)
+        used, beginning = tuple(dict.fromkeys(map(str, sequence.used))), await search.head(0)
+        if beginning.first_revision and beginning.clock.first_time_s:
+            return WalWrites(log, keys.prefix(), used, "", sequence.end_note, "; ".join(notes), beginning, earlier)
+    return None
+
+
+def _count_voters(wal: WalAccess) -> int:
+    return len(wal.cluster.inventory.masters) if wal.cluster else _USUAL_VOTERS
+
+
+def _counting(is_wanted: Callable[[bytes], bool], keys: KeyCounter) -> Callable[[bytes], bool]:
+    def count_and_select(key: bytes) -> bool:
+        keys.add(key)
+        return is_wanted(key)
+
+    return count_and_select
 
 
 @asynccontextmanager
@@ -71,13 +127,8 @@ async def infer_history(
     of them is read, and its gaps are skipped.
     """
     archives, notes = await find_archives(wal, peers)
-    voters = len(wal.cluster.inventory.masters) if wal.cluster else _USUAL_VOTERS
     keys, gap, next_start = KeyCounter(), "", 0.0
-
-    def count_and_select(key: bytes) -> bool:
-        keys.add(key)
-        return is_wanted(key)
-
+    count_and_select, voters = _counting(is_wanted, keys), _count_voters(wal)
     # A member that joined late names its first segment for entry 0, but lacks the early entries. So try each start.
     starts = {peer.segments[0].first_index for peer in peers}
     starts |= {segment.first_index for archive in archives for segment in archive.segments}

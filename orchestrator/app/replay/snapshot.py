@@ -32,6 +32,7 @@ from orchestrator.core.replay.state import (
     snapshot_buckets,
     too_new_base_error,
 )
+from orchestrator.core.replay.stopping import StopRule
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.bbolt import CorruptError
@@ -83,7 +84,8 @@ async def replay_snapshot(
     if isinstance(point, AtRevision) and point.revision < base.facts.revision:
         raise too_new_base_error(point.revision, base.facts.revision)
     real_etcd = _choose_real_etcd(base, wal, request)
-    async with _replay_wal(source, base, wal, spool, records_requests=bool(real_etcd)) as replayed:
+    stop = StopRule(point, may_repeat=not is_named)
+    async with _replay_wal(source, base, wal, spool, stop, records_requests=bool(real_etcd)) as replayed:
         replay, sequence = replayed.replay, replayed.sequence
         if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
@@ -154,7 +156,8 @@ async def repeat_replay(
     wal = await open_wal(directories, identity, cluster.reporter, cluster, facts.base)
     base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
     path = spool.part_path("replayed")
-    async with _replay_wal(source, base, wal, spool, records_requests=False) as replayed:
+    stop = StopRule(AtRevision(facts.revision), min_index=facts.raft_index)
+    async with _replay_wal(source, base, wal, spool, stop, records_requests=False) as replayed:
         replay = replayed.replay
         if replay.index < facts.raft_index:
             reason = replayed.stop_reason or replayed.sequence.end_note or "the WAL ends before it"
@@ -174,7 +177,7 @@ def _open_base(source: ReadableSnapshot, reporter: Reporter, *, allow_unhashed: 
 
 @dataclass(frozen=True, slots=True)
 class ReplayedWal:
-    """A replay that has reached the end of the WAL, or has stopped for ``stop_reason``."""
+    """A replay that has gone as far as needed, or has stopped for ``stop_reason``."""
 
     replay: Replay
     sequence: WalSequence
@@ -184,7 +187,13 @@ class ReplayedWal:
 
 @asynccontextmanager
 async def _replay_wal(
-    source: ReadableSnapshot, base: ParsedSnapshot, wal: WalAccess, spool: Spool, *, records_requests: bool
+    source: ReadableSnapshot,
+    base: ParsedSnapshot,
+    wal: WalAccess,
+    spool: Spool,
+    stop: StopRule,
+    *,
+    records_requests: bool,
 ) -> AsyncIterator[ReplayedWal]:
     """Replay the WAL onto the base, in scratch files that are deleted afterwards.
 
@@ -196,7 +205,7 @@ async def _replay_wal(
         with open_scratch(spool.path) as scratch, open_scratch(spool.path) as recorded:
             recorder = RequestRecorder(recorded)
             replay = _start_replay(source, base, scratch, recorder if records_requests else None)
-            sequence = await wal.read(replay, sources)
+            sequence = await wal.read(replay, sources, is_enough=stop.watch(replay))
             reasons.append(sequence.stop_reason)
             sources = [copy for copy in sources if copy not in sequence.used and copy not in sequence.problems]
             if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):

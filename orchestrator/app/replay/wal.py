@@ -20,7 +20,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.script_header import ScriptValues
-from orchestrator.core.replay.reading import EntryConsumer, WalSequence
+from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, parse_wal_listing
 from orchestrator.core.text import printable
 from orchestrator.errors import UsageError
@@ -29,6 +29,8 @@ from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without
 from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.ports import Reporter
 
+HEAD_BYTES = 2 << 20
+"""Enough of a segment for the first renewals of the control plane's Leases."""
 MAX_LISTING_BYTES = 32 << 20
 """The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
 
@@ -58,13 +60,17 @@ class WalAccess:
         return "; ".join(f"the WAL of {host} was not read ({reason})" for host, reason in self.unread.items())
 
     async def read(
-        self, consumer: EntryConsumer, sources: Sequence[WalSource] | None = None, optional: Sequence[WalSource] = ()
+        self,
+        consumer: EntryConsumer,
+        sources: Sequence[WalSource] | None = None,
+        optional: Sequence[WalSource] = (),
+        is_enough: IsEnough | None = None,
     ) -> WalSequence:
-        """Pass all entries that can be reached to the consumer.
+        """Pass all entries that can be reached to the consumer, or only until it has enough.
 
         Raises UsageError if a secret key is missing, unless the copy is one of the ``optional`` ones.
         """
-        sequence = WalSequence(self.sources if sources is None else sources, consumer)
+        sequence = WalSequence(self.sources if sources is None else sources, consumer, is_enough)
         while step := sequence.next_segment():
             self.reporter.note(f"reading {step[0]}/{step[1].file}")
             try:
@@ -93,17 +99,22 @@ class WalAccess:
         del content
         return await asyncio.to_thread(without_growth, await self._fetch_once(source, segment), damage)
 
-    async def _fetch_once(self, source: WalSource, segment: Segment) -> memoryview:
+    async def fetch_head(self, source: WalSource, segment: Segment) -> memoryview:
+        """Return the first bytes of a segment, or all of an archived one. Raises like ``fetch``."""
+        return await self._fetch_once(source, segment, HEAD_BYTES if segment.file.endswith(".wal") else None)
+
+    async def _fetch_once(self, source: WalSource, segment: Segment, head_bytes: int | None = None) -> memoryview:
         path = f"{source.directory}/{segment.file}"
         if source.host:
             assert self.cluster is not None
-            script = Script(file="observe/wal_segment.sh", values={"path": path}, timeout_s=timeouts.COPY_S)
+            values = {"path": path, "head_bytes": str(head_bytes or "")}
+            script = Script(file="observe/wal_segment.sh", values=values, timeout_s=timeouts.COPY_S)
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
                 raise WalError(printable(output.detail or output.stderr[:200].decode("utf-8", "replace")))
             return unpack_segment(output.stdout, path, self.identity)
         try:
-            return unpack_segment(read_segment_file(Path(path)), path, self.identity)
+            return unpack_segment(read_segment_file(Path(path), head_bytes), path, self.identity)
         except OSError as error:
             raise WalError(error.strerror) from error
 

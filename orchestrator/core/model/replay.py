@@ -25,7 +25,7 @@ class ReplayFacts(Frozen):
         sources: The directories whose entries were applied.
         wal_directories: The values of `--wal`; empty if the WAL came from the masters.
         raft_index: The last Raft entry that was applied.
-        end_revision: The revision that the WAL reaches; everything after ``revision`` up to it is left out.
+        end_revision: The revision up to which the WAL was read; everything after ``revision`` up to it is left out.
         end_note: Why writes after ``end_revision`` may exist; empty if none do.
         ends_in_live_wal: Whether the replay ended in a member's own WAL, not in an archive or a run's kept data.
         is_confirmed: Whether a real etcd has replayed the same entries, with the same result.

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from enum import IntEnum
 from itertools import pairwise
+from typing import NamedTuple
 
 from orchestrator.core.replay.reading import require_no_gap
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
@@ -47,8 +48,7 @@ class _Outcome(IntEnum):
     FAILED, ASSUMED, SUCCEEDED = range(3)
 
 
-@dataclass(frozen=True, slots=True)
-class LoggedWrite:
+class LoggedWrite(NamedTuple):
     """One write of one key.
 
     Attributes:
@@ -72,8 +72,7 @@ class LoggedWrite:
     expected: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class _LastWrite:
+class _LastWrite(NamedTuple):
     """The last write of a key, against which the conditions of later requests are evaluated.
 
     Attributes:
@@ -97,6 +96,7 @@ class WriteInference:
         index: The Raft index of the last entry that was fed. Start with the index just before the first entry to read.
         voter_count: The number of the cluster's members, if it is known.
         allows_gaps: Whether to continue after a gap, instead of raising ``ForeignWalError``.
+        keeps_keys: Whether the gaps are entries that were left out because they write no wanted key.
     """
 
     scratch: ScratchFile
@@ -104,6 +104,7 @@ class WriteInference:
     index: int
     voter_count: int
     allows_gaps: bool = False
+    keeps_keys: bool = False
     _cluster_id: str = ""
     _outcomes: bytearray = field(default_factory=bytearray)
     _revisions: array[int] = field(default_factory=lambda: array("q"))  # each step's revision; 0 if unknown
@@ -141,7 +142,8 @@ class WriteInference:
             return
         if not self.allows_gaps:
             require_no_gap(self.index, entry)
-        elif self._cluster_id and entry.raft_index > self.index + 1:  # what is known about the keys may be outdated
+        elif self._cluster_id and entry.raft_index > self.index + 1 and not self.keeps_keys:
+            # What is known about the keys may be outdated.
             self._last_writes, self._lease_keys, self._granted_leases, self._alarms = {}, {}, set(), set()
             self._gaps.append(len(self._outcomes))
         self.index, self._cluster_id = entry.raft_index, owner.cluster_id

@@ -6,7 +6,7 @@ fails. A copy is read until it ends or is damaged. Reading then continues with a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Callable, Iterable, Sequence, Set
 from typing import Protocol
 
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, in_order_of_preference, would_win_election
@@ -14,6 +14,8 @@ from orchestrator.core.text import pluralize
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import RaftEntry, WalOwner, WalReader, read_owner
 from orchestrator.etcd.wire import WireError
+
+IsEnough = Callable[[WalSource], bool]
 
 
 class ForeignWalError(ValueError):
@@ -62,10 +64,14 @@ class WalSequence:
     Attributes:
         used: The copies that have supplied or confirmed an entry, in order.
         problems: For each copy that could not be read to its end, the reason.
+        has_enough: Whether ``is_enough`` has ended the reading. It is asked after each entry, with that entry's copy.
     """
 
-    def __init__(self, sources: Sequence[WalSource], consumer: EntryConsumer) -> None:
+    def __init__(
+        self, sources: Sequence[WalSource], consumer: EntryConsumer, is_enough: IsEnough | None = None
+    ) -> None:
         self._sources, self._consumer = in_order_of_preference(sources), consumer
+        self._is_enough, self.has_enough = is_enough, False
         self.used: list[WalSource] = []
         self.problems: dict[WalSource, str] = {}
         self._last_read: dict[WalSource, Segment] = {}
@@ -80,7 +86,7 @@ class WalSequence:
 
     def next_segment(self) -> tuple[WalSource, Segment] | None:
         """Return the segment to fetch next, or None if the sequence has ended."""
-        if not self._segments and not self._inexact_reason:
+        if not (self._segments or self._inexact_reason or self.has_enough):
             self._reopen_after_gaps()
             candidates = sorted(self._sources, key=lambda source: not self._may_be_same_cluster(source))
             self._source = next((source for source in candidates if self._can_continue(source)), None)
@@ -99,6 +105,9 @@ class WalSequence:
             owner = self._require_owner(content)
             for entry in self._reader.read(content, is_last=is_last and source.kind is not SourceKind.ARCHIVE):
                 self._feed_consumer(source, entry, owner)
+                if self._is_enough and self._is_enough(source):
+                    self.has_enough, self._segments = True, []
+                    return
             if is_last:
                 self._finish(source, owner)
         except UnreplayableEntryError as error:
@@ -121,8 +130,8 @@ class WalSequence:
 
     @property
     def stop_reason(self) -> str:
-        """Why reading stopped before the end of the WAL; empty if it reached the end."""
-        if self._inexact_reason:
+        """Why reading failed before the end of the WAL; empty if it reached the end, or had enough."""
+        if self._inexact_reason or self.has_enough:
             return self._inexact_reason
         if not self._sources:
             return "no WAL was found"
@@ -134,6 +143,8 @@ class WalSequence:
     @property
     def end_note(self) -> str:
         """Why there may be writes after the end of the sequence; empty if there are none."""
+        if self.has_enough:
+            return "whatever was written after that: the WAL was read only far enough to confirm the point"
         if self._finished_source and self._finished_source.kind is SourceKind.ARCHIVE:
             return "the archive ends here, and no member's own WAL continues it"
         notes = [self.stop_reason]

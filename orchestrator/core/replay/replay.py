@@ -1,7 +1,7 @@
 """Apply the entries of a WAL to a snapshot, and check that they belong to it.
 
-A replay always runs to the end of the WAL, or to the first entry that it cannot apply exactly. The state at any
-earlier revision is then read from the replay's history. This way, entries after that revision help to verify it.
+A replay runs past the point (see `core.replay.stopping`), or to the first entry that it cannot apply exactly. The
+state at the point is then read from the replay's history. This way, later entries help to verify it.
 """
 
 from __future__ import annotations

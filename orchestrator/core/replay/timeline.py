@@ -95,6 +95,19 @@ class RevisionClock:
         return table.times_s[count] if count < len(table.times_s) else None
 
     @property
+    def renewal_count(self) -> int:
+        return len(self._revisions)
+
+    @property
+    def last_claimed_time_s(self) -> float | None:
+        """The time in the last renewal, trusted or not. Unlike the other times, it costs nothing after an ``add``."""
+        return self._renewals.times_s[-1] if self._revisions else None
+
+    @property
+    def was_set_back(self) -> bool:
+        return bool(self._table.set_back)
+
+    @property
     def first_time_s(self) -> float | None:
         return next(iter(self._table.times_s), None)
 

@@ -113,8 +113,12 @@ def changes_document(
     sources: Sequence[str],
     notes: Sequence[str],
     options: Sequence[str],
+    beginning: InferredLog | None = None,
 ) -> ChangesDocument:
-    """Build the document. ``options`` are those that `recover` needs to find the same cluster and WAL."""
+    """Build the document. ``options`` are those that `recover` needs to find the same cluster and WAL.
+
+    If ``log`` has only the recent writes, ``beginning`` has the WAL's first.
+    """
     entries = tuple(
         ChangeEntry(
             revision=change.revision or None,
@@ -129,9 +133,9 @@ def changes_document(
     )
     return ChangesDocument(
         sources=tuple(sources),
-        first_revision=log.first_revision or None,
+        first_revision=(beginning or log).first_revision or None,
         last_revision=log.last_revision or None,
-        first_time_utc=_utc(log.clock.first_time_s),
+        first_time_utc=_utc((beginning or log).clock.first_time_s),
         last_time_utc=_utc(log.clock.time_at(log.last_revision)),
         notes=tuple(notes),
         changes=entries,

@@ -107,6 +107,16 @@ def test_hashkv_equals_the_clusters_at_100_random_revisions(crashed):
     assert verify(memoryview(snapshot_bytes(snapshot_buckets(replay, position)))).damages == ()
 
 
+def test_replay_that_stops_early_has_the_clusters_hashkv(crashed):
+    replay = Replay(open_snapshot(crashed.base), MemoryScratch())
+    revision = min(revision for revision in crashed.hashes if revision > replay.base.facts.revision + 40)
+    copies = {"m1": {segment_name(): crashed.segment()}}
+    sequence, _ = read_copies(replay, copies, is_enough=lambda _: replay.machine.revision > revision + 3)
+    assert (sequence.stop_reason, replay.machine.revision) == ("", revision + 4)
+    facts = open_buckets(snapshot_buckets(replay, locate(replay, AtRevision(revision), b"/registry/", ""))).facts
+    assert (facts.compacted_revision, facts.hash_kv) == crashed.hashes[revision]
+
+
 @pytest.mark.full
 def test_replay_refuses_with_any_one_entry_removed(crashed):
     owner = read_owner(crashed.segment())

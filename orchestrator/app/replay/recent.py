@@ -1,0 +1,91 @@
+"""Read only the recent writes of a WAL. `core.replay.window` explains how."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from orchestrator.adapters.replay.files import open_scratch
+from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.replay.wal import WalAccess
+from orchestrator.core.replay.inference import InferredLog, WriteInference
+from orchestrator.core.replay.window import (
+    NOBODY,
+    Place,
+    entries_with,
+    last_index_before,
+    read_head,
+)
+from orchestrator.etcd.wal import WalError
+
+
+@dataclass(slots=True)
+class SegmentSearch:
+    """Binary searches over the segments of one history. Its methods raise WalError, or UsageError for a missing key."""
+
+    wal: WalAccess
+    places: Sequence[Place]
+    spool: Spool
+    _heads: dict[int, InferredLog] = field(default_factory=dict)
+
+    async def head(self, number: int) -> InferredLog:
+        if number not in self._heads:
+            content = await self.wal.fetch_head(*self.places[number])
+            with open_scratch(self.spool.path) as scratch:
+                self._heads[number] = await asyncio.to_thread(read_head, content, scratch)
+        return self._heads[number]
+
+    async def index_before(self, time_s: float) -> int:
+        """Return the index of an entry that was written before a time; 0 if none is known to be."""
+        number, step = len(self.places), 1
+        while (number := max(0, number - step)) and not await self._begins_before(number, time_s):
+            step *= 2  # the question is usually about the last segments
+        later = number + step
+        while later - number > 1:
+            middle = (number + later) // 2
+            is_before = middle < len(self.places) and await self._begins_before(middle, time_s)
+            number, later = (middle, later) if is_before else (number, middle)
+        if not await self._begins_before(number, time_s):
+            return 0
+        index = await asyncio.to_thread(last_index_before, await self.wal.fetch(*self.places[number]), time_s)
+        return max(index, self.places[number][1].first_index - 1, 0)
+
+    async def _begins_before(self, number: int, time_s: float) -> bool:
+        first_s = (await self.head(number)).clock.first_time_s
+        return first_s is not None and first_s < time_s
+
+    async def earlier_values(self, revisions: Mapping[bytes, int], first_index: int) -> dict[bytes, bytes]:
+        """Return the value that each key had before an entry, if the WAL has it. ``revisions`` say where to look."""
+        count = sum(segment.first_index < first_index for _, segment in self.places)
+        numbers: set[int] = set() if all(revisions.values()) else {*range(count)}
+        for revision in filter(None, set(revisions.values())):
+            first = await self._segment_of(revision, count, lean=1)
+            numbers.update(range(max(0, first), await self._segment_of(revision, count, lean=-1) + 1))
+        with open_scratch(self.spool.path) as scratch:
+            inference = WriteInference(scratch, revisions.__contains__, 0, 1, allows_gaps=True, keeps_keys=True)
+            for source, segment in (self.places[number] for number in sorted(numbers)):
+                self.wal.reporter.note(f"reading earlier values in {source}/{segment.file}")
+                await asyncio.to_thread(_feed, inference, await self.wal.fetch(source, segment), revisions, first_index)
+            last = {write.key: write.value for write in inference.finish().writes() if not write.is_doubtful}
+        return {key: value for key, value in last.items() if value}
+
+    async def _segment_of(self, revision: int, count: int, lean: int) -> int:
+        """Return the last of the first ``count`` segments that begins at or before a revision; -1 if none does.
+
+        A segment's first revision is counted back from a known one, and may be off by as many as were counted. With a
+        ``lean`` of 1 its latest possible value is used, and with -1 its earliest.
+        """
+        low, high = -1, count
+        while high - low > 1:
+            middle = (low + high) // 2
+            if not (head := await self.head(middle)).first_revision:
+                raise WalError("the beginning of a segment reveals no revision")
+            begins = head.first_revision + lean * (head.last_revision - head.first_revision + 1)
+            low, high = (middle, high) if begins <= revision else (low, middle)
+        return low
+
+
+def _feed(inference: WriteInference, segment: memoryview, keys: Collection[bytes], before_index: int) -> None:
+    for entry in entries_with(segment, keys, before_index):
+        inference.feed(entry, NOBODY)
