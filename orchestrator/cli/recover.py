@@ -97,7 +97,7 @@ def changes(
     kinds, _, name = what.partition("/")
     wanted = ChangeFilter((), name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
     source = LogRequest(wal or (), identity, SnapshotRequest.parse(snapshot, identity) if snapshot else None)
-    request = ChangesRequest(source, wanted, kinds, encryption_config, every_write, diff, show_secrets)
+    request = ChangesRequest(source, wanted, kinds, encryption_config, every_write, diff, show_secrets, as_json)
     session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(find_changes, request, session), session, as_json, print_changes)
 

@@ -12,7 +12,16 @@ from typing import Any
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 
-__all__ = ["WITHOUT_EFFECT", "DecodeError", "KeyValue", "Message", "parse_entry", "parse_request", "parse_state"]
+__all__ = [
+    "WITHOUT_EFFECT",
+    "DecodeError",
+    "KeyValue",
+    "Message",
+    "parse_entry",
+    "parse_request",
+    "parse_state",
+    "parse_usual",
+]
 
 Message = Any
 WITHOUT_EFFECT = frozenset((3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900))
@@ -36,6 +45,14 @@ _MESSAGES = {
     "Compare": "1 result int64, 2 target int64, 3 key bytes, 4 version |int64, 5 create |int64, 6 mod |int64, "
     "7 value |bytes, 8 lease |int64, 64 range_end bytes",
     "Operation": "1 read |Range, 2 put |Put, 3 delete |Delete, 4 txn |Txn",
+    # The only fields that a write of Kubernetes has.
+    "Usual": "6 txn UsualTxn, 100 header bytes",
+    "UsualTxn": "1 compare UsualCompare, 2 success UsualWrite, 3 failure UsualRead",
+    "UsualCompare": "2 target int64, 3 key bytes, 6 mod int64",
+    "UsualWrite": "2 put UsualPut",
+    "UsualPut": "1 key bytes, 2 value bytes, 3 lease int64",
+    "UsualRead": "1 read UsualRange",
+    "UsualRange": "1 key bytes",
     "Compaction": "1 revision int64, 2 physical bool",
     "Grant": "1 ttl int64, 2 lease int64",
     "Revoke": "1 lease int64",
@@ -72,4 +89,5 @@ def _message_class(name: str) -> Any:
 
 KeyValue = _message_class("KeyValue")
 # These raise `DecodeError`.
-parse_entry, parse_state, parse_request = (_message_class(name).FromString for name in ("Entry", "State", "Request"))
+parse_entry, parse_state = _message_class("Entry").FromString, _message_class("State").FromString
+parse_request, parse_usual = _message_class("Request").FromString, _message_class("Usual").FromString

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.messages import WITHOUT_EFFECT, DecodeError, Message, parse_request
+from orchestrator.etcd.messages import WITHOUT_EFFECT, DecodeError, Message, parse_request, parse_usual
 
 _ID, _V2_REQUEST, _TXN, _HEADER = 1, 2, 6, 100
 _MALFORMED = "a malformed request"
@@ -114,6 +114,7 @@ Maintenance = Compaction | LeaseGrant | LeaseRevoke | AlarmChange
 """The requests that are not key-value operations or transactions."""
 Request = Txn | Put | DeleteRange | Maintenance
 _TARGETS, _OPERATORS = dict(enumerate(CompareTarget)), dict(enumerate(CompareOperator))
+_MOD, _EQUAL, _READ = CompareTarget.MOD, CompareOperator.EQUAL, Read(0)
 _OPERANDS = {target.value: target.name.lower() for target in CompareTarget}
 
 
@@ -122,6 +123,8 @@ def decode_request(data: bytes) -> Request | None:
 
     Raises ``UnsupportedError``.
     """
+    if usual := _decode_usual(data):
+        return usual
     try:
         if len(data) > 2 * _MAX_TXN_PARTS:  # a part takes two bytes or more, and about a hundred once it is parsed
             _require_few_parts(memoryview(data))
@@ -148,6 +151,27 @@ def decode_sender(data: bytes) -> tuple[bytes, int]:
         return wire.nested(header, 2).tobytes(), wire.integer(header, 3)
     except wire.WireError as error:
         raise UnsupportedError(_MALFORMED) from error
+
+
+def _decode_usual(data: bytes) -> Txn | None:
+    """Decode a creation or an update by Kubernetes, in half the time. Return None for any other request.
+
+    The request has only the expected fields, each once, if they encode to the same bytes again.
+    """
+    try:
+        message = parse_usual(data)
+    except DecodeError:
+        return None
+    message.DiscardUnknownFields()
+    txn = message.txn
+    compare, put, has_failure = txn.compare, txn.success.put, txn.HasField("failure")
+    key = compare.key
+    if compare.target != _MOD or not key or put.key != key or message.SerializeToString() != data:
+        return None
+    if has_failure and not txn.failure.HasField("read"):
+        return None
+    condition = Compare(key, b"", _MOD, _EQUAL, compare.mod)
+    return Txn([condition], [Put(key, put.value, put.lease)], [_READ] if has_failure else [])
 
 
 def _parse_unless_v2(data: bytes) -> Message | None:

@@ -130,6 +130,10 @@ class StateMachine:
         """Run a request that may change keys. Like etcd, evaluate all conditions and checks before the first change."""
         if self.alarms and _needs_space(request):
             return False
+        if isinstance(request, Put):  # the rest would come to the same, but most of a replay's time goes here
+            if is_valid := self._is_valid(request):
+                self._put(request)
+            return is_valid
         operations = self._chosen_operations(request)
         writes = [operation for operation in operations if not isinstance(operation, Read)]
         if not writes:
@@ -161,8 +165,6 @@ class StateMachine:
 
     def _condition_holds(self, condition: Compare) -> bool:
         compare = _OPERATORS[condition.operator]
-        if condition.target is CompareTarget.MOD and not condition.range_end:  # a shortcut for Kubernetes' writes
-            return bool(compare(self.get(condition.key).mod_revision, condition.operand))
         states = [self.get(key) for key in self._keys_in(condition.key, condition.range_end)]
         if not states and condition.target is CompareTarget.VALUE:
             return False

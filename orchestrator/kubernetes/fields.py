@@ -11,6 +11,7 @@ Malformed bytes raise ``ObjectError``.
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import cbor2
@@ -63,8 +64,12 @@ def open_object(value: bytes) -> Message:
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
     """Return the type, such as `apps/v1 Deployment`, and the body of a protobuf value. Raises ``ObjectError``."""
     envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    type_meta = _nested(envelope, _TYPE_META)
-    return f"{get_text(type_meta, API_VERSION)} {get_text(type_meta, KIND)}", _nested(envelope, _RAW)
+    return _type_name(_nested(envelope, _TYPE_META).tobytes()), _nested(envelope, _RAW)
+
+
+@lru_cache(maxsize=64)
+def _type_name(type_meta: bytes) -> str:
+    return f"{get_text(memoryview(type_meta), API_VERSION)} {get_text(memoryview(type_meta), KIND)}"
 
 
 def read_cbor(value: bytes) -> dict[str, Any]:

@@ -41,11 +41,14 @@ class StructField(NamedTuple):
         flags: The letters `o`, `z` and `p`, as the module's docstring explains.
         kind: The type: a scalar such as `string`, a struct's name, `[]TYPE` or `map TYPE`. `items TYPE` is a list
             that protobuf wraps in a message.
+        may_be_absent: Whether an absent field has no default to decode: it is a pointer, is omitted if it is empty, or
+            is a struct that the writing Kubernetes release did not have yet.
     """
 
     name: str
     flags: str
     kind: str
+    may_be_absent: bool = False
 
 
 class UnknownField(NamedTuple):
@@ -99,7 +102,8 @@ class Schema:
         if name not in self._fields:
             parsed = (line.split(" ", 3) for line in self._structs.get(name, ()))
             self._fields[name] = {
-                int(number): StructField(field.removeprefix("-"), flags, kind) for number, field, flags, kind in parsed
+                int(number): StructField(field.removeprefix("-"), flags, kind, _may_be_absent(flags, kind))
+                for number, field, flags, kind in parsed
             }
         return self._fields[name]
 
@@ -124,10 +128,10 @@ class _ObjectDecoder:
         decoded: dict[str, Json] = {}
         for number, field in fields.items():
             occurrences = values.get(number)
-            if occurrences is None and ("p" in field.flags or "." in field.kind.partition(" ")[0]):
+            if occurrences is None and field.may_be_absent:
                 if field.flags == "p":
                     decoded[field.name] = None
-                continue  # an unset pointer, or a struct that the writing Kubernetes release did not have yet
+                continue
             value = self._value(field.kind, occurrences or [], f"{path}{field.name}.")
             if not field.name:
                 decoded |= value or {}
@@ -172,6 +176,11 @@ class _ObjectDecoder:
         if kind.endswith("OrBool"):
             return parts["Schema"] if parts["Schema"] is not None else parts["Allows"]
         return parts.get("JSONSchemas") or parts.get("Property") or parts["Schema"]
+
+
+def _may_be_absent(flags: str, kind: str) -> bool:
+    is_omitted = "o" in flags and (kind in _SCALARS or kind.startswith(("[]", "map ")))
+    return is_omitted or "p" in flags or "." in kind.partition(" ")[0]
 
 
 def _is_omitted(field: StructField, value: Json) -> bool:

@@ -154,6 +154,7 @@ class ChangesRequest:
     Attributes:
         kinds: As typed. They become the resources of ``wanted`` once the cluster's kinds are known.
         lists_writes: Whether to print a row for every write, instead of the actions.
+        as_json: JSON has both.
     """
 
     source: LogRequest
@@ -163,6 +164,7 @@ class ChangesRequest:
     lists_writes: bool = False
     shows_diffs: bool = False
     show_secrets: bool = False
+    as_json: bool = False
 
 
 async def find_changes(request: ChangesRequest, session: Session) -> ChangesResult:
@@ -187,7 +189,9 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
     options += ["--snapshot", log.backup_address] if log.backup_address else []  # by then, `latest` may be newer
     style = ActionFormat(log.reader, options, request.show_secrets, write_yaml if request.shows_diffs else None)
     with interruptible():
-        changes = list_changes(writes.log.writes(), writes.prefix, wanted, keys.known.try_decrypt)
+        # An entry for every write takes more memory than all the rest, so they are made only if they are shown.
+        is_needed = request.as_json or request.lists_writes or not listed
+        changes = list_changes(writes.log.writes() if is_needed else (), writes.prefix, wanted, keys.known.try_decrypt)
         document = changes_document(changes, writes.log, writes.sources, log.notes, options, writes.beginning)
         actions = tuple(style.entry(action, edits) for action, edits in listed)
     document = document.model_copy(update={"actions": actions, "unattributed": found.unattributed})

@@ -89,7 +89,7 @@ def list_changes(
     """
     return [
         change
-        for change, is_in_namespace_deletion in list(_all_changes(writes, prefix, decrypt))
+        for change, is_in_namespace_deletion in _all_changes(writes, prefix, decrypt)
         if wanted.selects(change.key, change.verb)
         and wanted.is_recent(change.time_s)
         and (wanted.resources or not is_in_namespace_deletion)
@@ -99,7 +99,7 @@ def list_changes(
 def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes, decrypt: Decrypt) -> Iterator[tuple[ObjectChange, bool]]:
     """Yield each change, and whether it is part of a namespace's deletion.
 
-    A deletion is yielded when it begins, and later writes update it in place. Collect all changes before reading any.
+    A deletion is yielded when it begins, and later writes update it in place. It remains a deletion.
     """
     deleting: dict[ObjectKey, ObjectChange] = {}
     deleted: dict[ObjectKey, ObjectChange] = {}

@@ -258,8 +258,8 @@ class Replay:
             user, auth_revision = decode_sender(entry.data)
             if user not in self._root_users or auth_revision < self._auth_revision:
                 raise UnsupportedError("a request with an outdated login, or by a user without the role root")
-        if isinstance(request, Txn):
-            self._check_expected_revision(request, entry.raft_index)
+        if isinstance(request, Txn) and self._check_expected_revision(request, entry.raft_index):
+            request = request.success[0]  # its only condition holds
         changes = self.machine.apply(request, entry.raft_index)
         if self.on_request:
             self.on_request(entry)
@@ -269,15 +269,15 @@ class Replay:
             if CLOCK_KEYS in change.key:
                 self.clock.add(change.key, change.value, change.mod_revision)
 
-    def _check_expected_revision(self, txn: Txn, index: int) -> None:
-        """Check that a Kubernetes update expects a revision that its key had in the replay, or else raise.
+    def _check_expected_revision(self, txn: Txn, index: int) -> bool:
+        """Return whether this is a Kubernetes update of its key's present revision. Raise if the key never had it.
 
         The API server read the expected revision from the real cluster. If the replay has one write too few or too
         many, nearly all later updates fail this check.
         """
         key, expected = _expected_revision(txn)
         if not expected:
-            return
+            return False
         state = self.machine.get(key)
         if expected == state.mod_revision:
             self.updates_checked += 1
@@ -290,6 +290,7 @@ class Replay:
                 f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that key "
                 "never had in the replay: the snapshot is from another history, or from a member that had diverged"
             )
+        return expected == state.mod_revision
 
     def _key_never_had_revision(self, position: int, revision: int) -> bool:
         """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""

@@ -24,6 +24,7 @@ from tests.support.wal import alarm, compact, grant, kubernetes_write, put, revo
 
 IS_AT_5 = Compare(b"k", b"", CompareTarget.MOD, CompareOperator.EQUAL, 5)
 HEADER = encode((100, encode((1, 77), (2, b"root"), (3, 4))))
+UPDATE = kubernetes_write(b"k", b"v", 5, lease=7) + HEADER
 
 
 def nested_txn(depth):
@@ -87,6 +88,23 @@ def test_size_of_a_transaction_is_bounded_across_its_nested_ones(monkeypatch):
     assert decode_request(encode((6, nested * 2)))
     with pytest.raises(UnsupportedError, match="more than 10 conditions and operations"):
         decode_request(encode((6, nested * 3)))
+
+
+def test_shortcut_for_kubernetes_agrees_with_the_full_decoder(monkeypatch):
+    def decode(data):
+        try:
+            return decode_request(data)
+        except UnsupportedError as error:
+            return str(error)
+
+    variants = []
+    for position, byte in enumerate(UPDATE):
+        variants += [UPDATE[:position] + bytes((byte ^ 1 << bit,)) + UPDATE[position + 1 :] for bit in range(8)]
+        variants += [UPDATE[:position], UPDATE + UPDATE[:position]]
+    with_shortcut = list(map(decode, variants))
+    assert requests._decode_usual(UPDATE)
+    monkeypatch.setattr(requests, "_decode_usual", lambda _: None)
+    assert with_shortcut == list(map(decode, variants))
 
 
 def test_user():
