@@ -5,6 +5,7 @@ ready. The time runs from the first command until every API server responds to /
 
     ROUNDS    rounds per variant (3)
     SIZE_MB   size of the backup (20)
+    MBIT_S    speed of the link from the laptop (unlimited)
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -24,7 +26,7 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real import kubeadm
 from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.scene import Scene
-from tools.bench.machine import describe_machine, load_average
+from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.real import seed
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
 from tools.bench.real_variants import Bench, restart_workers, run_product
@@ -99,7 +101,9 @@ def main() -> int:
             scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             rounds = int(os.environ.get("ROUNDS") or 3)
             load_before = load_average()
-            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
+            mbit_s = int(os.environ.get("MBIT_S") or 0)
+            with shaped(f"br-{real.machines.name}", mbit_s) if mbit_s else nullcontext():
+                results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
         return 1

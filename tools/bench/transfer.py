@@ -21,18 +21,16 @@ import asyncio
 import os
 import shutil
 import signal
-import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from tests.e2e.lab.commands import LabError, each, run
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tools.bench import ansible_setup, transfer_baselines
-from tools.bench.machine import describe_machine, load_average
+from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.transfer_file import SCALE, Sample, samples
 from tools.bench.transfer_ours import STATE, TARGET_PATH, copy_bytes, distribute
 
@@ -46,19 +44,6 @@ STOP_SERVICES = ("systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket",
 
 def bridge(lab: Lab) -> str:
     return f"br-{lab.name}"
-
-
-@contextmanager
-def shaped(device: str, mbit_s: int) -> Iterator[None]:
-    """Limit what this machine sends to a bridge. Traffic between its hosts goes from port to port, at full speed."""
-    remove = ["tc", "qdisc", "del", "dev", device, "root"]
-    subprocess.run(remove, capture_output=True, check=False)
-    try:
-        rate = ("rate", f"{mbit_s}mbit", "burst", "32kb", "latency", "400ms")
-        run(["tc", "qdisc", "add", "dev", device, "root", "tbf", *rate])
-        yield
-    finally:
-        subprocess.run(remove, capture_output=True, check=False)
 
 
 def sent_bytes(lab: Lab) -> int:
