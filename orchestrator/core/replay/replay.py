@@ -1,7 +1,7 @@
 """Apply the entries of a WAL to a snapshot, and check that they belong to it.
 
-A replay always runs to the end of the WAL, or to the first entry that it cannot apply exactly. The state at any
-earlier revision is then read from the replay's history. This way, entries after that revision help to verify it.
+A replay runs past the point (see `core.replay.stopping`), or to the first entry that it cannot apply exactly. The
+state at the point is then read from the replay's history. This way, later entries help to verify it.
 """
 
 from __future__ import annotations
@@ -164,14 +164,13 @@ class Replay:
         Raises ``ForeignWalError`` or ``UnreplayableEntryError``, and then leaves the state as it was after the previous
         entry.
         """
-        if entry.raft_index <= self.index:
+        index = self.index
+        if entry.raft_index <= index:
             self._observe_overlap(entry)
-            if entry.raft_index < self.index:
+            if entry.raft_index < index:
                 return
-        require_no_gap(self.index, entry)
-        is_applied = entry.raft_index == self.index and (
-            self.last_entry is not None or self._may_be_applied_in_base(entry)
-        )
+        require_no_gap(index, entry)
+        is_applied = entry.raft_index == index and (self.last_entry is not None or self._may_be_applied_in_base(entry))
         if not self._overlap.is_checked:
             self._check_overlap(entry)
             self.cluster_id = owner.cluster_id
@@ -259,25 +258,26 @@ class Replay:
             user, auth_revision = decode_sender(entry.data)
             if user not in self._root_users or auth_revision < self._auth_revision:
                 raise UnsupportedError("a request with an outdated login, or by a user without the role root")
-        if isinstance(request, Txn):
-            self._check_expected_revision(request, entry.raft_index)
+        if isinstance(request, Txn) and self._check_expected_revision(request, entry.raft_index):
+            request = request.success[0]  # its only condition holds
         changes = self.machine.apply(request, entry.raft_index)
         if self.on_request:
             self.on_request(entry)
         if changes is not None and isinstance(request, Maintenance):
             self.side_effects.append((entry.raft_index, request))
         for change in changes or ():
-            self.clock.add(change.key, change.value, change.mod_revision)
+            if CLOCK_KEYS in change.key:
+                self.clock.add(change.key, change.value, change.mod_revision)
 
-    def _check_expected_revision(self, txn: Txn, index: int) -> None:
-        """Check that a Kubernetes update expects a revision that its key had in the replay, or else raise.
+    def _check_expected_revision(self, txn: Txn, index: int) -> bool:
+        """Return whether this is a Kubernetes update of its key's present revision. Raise if the key never had it.
 
         The API server read the expected revision from the real cluster. If the replay has one write too few or too
         many, nearly all later updates fail this check.
         """
         key, expected = _expected_revision(txn)
         if not expected:
-            return
+            return False
         state = self.machine.get(key)
         if expected == state.mod_revision:
             self.updates_checked += 1
@@ -290,6 +290,7 @@ class Replay:
                 f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that key "
                 "never had in the replay: the snapshot is from another history, or from a member that had diverged"
             )
+        return expected == state.mod_revision
 
     def _key_never_had_revision(self, position: int, revision: int) -> bool:
         """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""
