@@ -11,13 +11,13 @@
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/etcd/restore_tools.sh" %}
 {% include "host/lib/facts/needs.sh" %}
 resolve_links() { readlink -f "$1" || echo "$1"; }
-mount_points() { cut -d ' ' -f 5 /proc/self/mountinfo; }
 
 find_members() {
     for db in "$data"/member/snap/db "$data"/*/member/snap/db; do
@@ -32,21 +32,21 @@ disk_facts() {
     begin_fact members_on_disk && echo "$members"
     begin_fact data_entries && ls -A "$data"
     begin_fact member_links && find "$data"/member -type l 2>/dev/null
-    begin_fact mounts_within && mount_points | grep -F "$(readlink -f "$data")/member"
+    begin_fact mounts_within && cut -d ' ' -f 5 /proc/self/mountinfo | grep -F "$data/member"
     begin_fact data_kib && du -sk --apparent-size "$data"
     begin_fact data_written && stat -c '%Y' "$data/member/snap/db" 2>/dev/null
     end_fact
     # Nothing can be renamed out of a mount point, even to another directory on the same disk.
-    if ! mount_points | grep -qxF "$(readlink -f "$data")"; then
-        stat -c '%d' "${data%/*}" | fact parent_device # the device of the parent directory
+    if ! cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$data"; then
+        fact parent_device stat -c '%d' "${data%/*}" # the device of the parent directory
     fi
 }
 
 peer_facts() {
-    query_peer /members | fact peer_members
+    fact peer_members query_peer /members
     # A running etcd locks its database. If this one is unlocked, the member runs on other data or has just exited.
     if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(query_peer /version)" ]; then
-        echo yes | fact database_unused
+        fact database_unused echo yes
     fi
 }
 
@@ -74,22 +74,22 @@ tls_facts() {
         fi
     fi
     command -v openssl >/dev/null || return 0
-    {
-        certificate "$peer_cert" <"$peer_cert"
-        if [ "$client_cert" != "$peer_cert" ]; then certificate "$client_cert" <"$client_cert"; fi
-    } 2>/dev/null | fact certificates_shown
+    begin_fact certificates_shown
+    if [ -r "$peer_cert" ]; then certificate "$peer_cert"; fi
+    if [ -r "$client_cert" ] && [ "$client_cert" != "$peer_cert" ]; then certificate "$client_cert"; fi
+    end_fact
 }
 
 client_facts() {
     # The kube-system Namespace identifies the Kubernetes cluster. It holds no secret, and every member has it.
-    query_kube_system "$prefix" | fact kube_system
+    fact kube_system query_kube_system "$prefix"
     # Each API server that uses this etcd has a lease with its address.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
     to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n') # `0` follows `/` in ASCII, so this ends the range.
-    query_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
-        fact api_leases
+    fact api_leases query_client POST /v3/kv/range \
+        "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}"
     status=$(query_client POST /v3/maintenance/status '{}')
-    echo "$status" | fact client_status
+    fact client_status echo "$status"
     case $status in
     *'"revision":'*) ;;
     *) # The gateway is off or requires a user. These two endpoints need neither.
@@ -111,6 +111,58 @@ connected_clients() { # Prints the address of each open connection to the client
         while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u # the remote address without its port
 }
 
+health_fact() { fact client_health query_health; }
+
+member_facts() {
+    # A port that does not respond gets no second query, because the timeouts would add up to more than the limit.
+    peer_version=$(query_peer /version)
+    peer_exit=$?
+    fact peer_version printf %s "$peer_version"
+    if [ -n "$peer_version" ]; then peer_facts; fi
+    # A member that started without a quorum accepts client connections but never responds. If we have already waited in
+    # vain for its peer port, a short timeout is enough.
+    client_version=$(
+        if [ -z "$peer_version" ]; then fetch_s=3; fi
+        query_client GET /version
+    )
+    tls_facts
+    if [ -n "$client_version" ]; then
+        side_by_side client_facts health_fact # Without a quorum, the health check takes seconds.
+    elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
+        fact peer_hashkv query_peer /members/hashkv '{"revision":0}'
+    fi
+    fact client_connections connected_clients
+}
+
+installation_facts() { # SHARED_FILE...
+    if [ -d "$data" ]; then disk_facts; fi
+    for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
+        [ -r "$file" ] || echo "$file"
+    done | sort -u | fact missing_certificates
+    encryption_facts "$encryption"
+    begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
+    begin_fact database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
+    end_fact
+    if [ -n "$wal" ]; then
+        { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
+    fi
+    begin_fact versions
+    for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
+    end_fact
+    if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
+        timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
+    fi
+    find_images "$hung"
+    begin_fact tools && restore_tools "$member" "$image" "$full_image"
+    end_fact
+    needs_facts
+    # Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
+    case $(head -c 4 "$program" 2>/dev/null) in
+    *ELF) tool_version "$program" | fact etcd_version ;;
+    esac
+    shared_file_facts "$@"
+}
+
 # Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.
 data=$(resolve_links "$data")
 members=$(find_members)
@@ -122,54 +174,4 @@ if [ -n "$wal" ]; then wal=$(resolve_links "$wal"); fi
 begin_fact real_paths
 printf 'data %s\nmember %s\nwal %s\n' "$data" "$member" "$wal"
 end_fact
-if [ -d "$data" ]; then disk_facts; fi
-for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
-    [ -r "$file" ] || echo "$file"
-done | sort -u | fact missing_certificates
-
-# A port that does not respond gets no second query, because the timeouts would add up to more than this script's limit.
-peer_version=$(query_peer /version)
-peer_exit=$?
-printf %s "$peer_version" | fact peer_version
-if [ -n "$peer_version" ]; then peer_facts; fi
-# A member that started without a quorum accepts client connections but never responds. If we have already waited in
-# vain for its peer port, a short timeout is enough.
-client_version=$(
-    if [ -z "$peer_version" ]; then fetch_s=3; fi
-    query_client GET /version
-)
-if [ -n "$client_version" ]; then query_health | fact client_health; fi
-tls_facts
-if [ -n "$client_version" ]; then
-    client_facts
-elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
-    query_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
-fi
-connected_clients | fact client_connections
-
-encryption_facts "$encryption"
-begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
-begin_fact database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
-end_fact
-if [ -n "$wal" ]; then
-    { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
-fi
-begin_fact versions
-for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
-end_fact
-if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
-    timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
-fi
-find_images "$hung"
-begin_fact tools && restore_tools "$member" "$image" "$full_image"
-end_fact
-needs_facts
-# Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
-case $(head -c 4 "$program" 2>/dev/null) in
-*ELF) tool_version "$program" | fact etcd_version ;;
-esac
-begin_fact shared_files
-for file; do
-    if [ -r "$file" ]; then sha256sum "$file"; fi
-done
-end_fact
+side_by_side member_facts installation_facts "$@"
