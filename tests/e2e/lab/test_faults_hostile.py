@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -110,9 +111,9 @@ def test_restore_and_undo_keep_symlinked_data_directory(scene: Scene, strategy: 
     """One master's data directory is a symlink to another disk."""
     confirmed = ("-i", scene.inventory, "--confirm", "lab")
     with data_behind_symlink(scene.lab, HEAD):
-        paused = scene.laptop.run(*scene.restore, "--strategy", strategy, "-i", pausing)
+        paused = scene.laptop.run(*replace(scene, inventory=pausing).restore, "--strategy", strategy)
         assert paused.code == 10, paused
-        aborted = scene.laptop.run("abort", *confirmed, "-i", pausing, "--volumes-done")
+        aborted = scene.laptop.run("abort", "-i", pausing, "--confirm", "lab", "--volumes-done")
         assert aborted.code == 0, aborted
         scene.assert_as_before()
         restored = scene.laptop.run(*scene.restore, "--strategy", strategy)
@@ -128,7 +129,7 @@ def test_abort_is_refused_while_data_disk_is_unmounted(scene: Scene, strategy: s
     """An empty filesystem hides one master's data disk."""
     disk = str(Path(DATA).parent)
     abort = ("abort", "-i", pausing, "--confirm", "lab", "--volumes-done")
-    paused = scene.laptop.run(*scene.restore, "--strategy", strategy, "-i", pausing)
+    paused = scene.laptop.run(*replace(scene, inventory=pausing).restore, "--strategy", strategy)
     assert paused.code == 10, paused
     scene.lab.exec(MIDDLE, ["mount", "-t", "tmpfs", "empty", disk])
     try:
