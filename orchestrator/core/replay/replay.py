@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from itertools import chain
+from typing import cast
 
 from orchestrator.core.replay.reading import ForeignWalError, UnreplayableEntryError, require_no_gap
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
@@ -259,7 +260,7 @@ class Replay:
             if user not in self._root_users or auth_revision < self._auth_revision:
                 raise UnsupportedError("a request with an outdated login, or by a user without the role root")
         if isinstance(request, Txn) and self._check_expected_revision(request, entry.raft_index):
-            request = request.success[0]  # its only condition holds
+            request = cast("Put", request.success[0])  # its only condition holds
         changes = self.machine.apply(request, entry.raft_index)
         if self.on_request:
             self.on_request(entry)
