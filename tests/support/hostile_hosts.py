@@ -25,12 +25,14 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.distros import DISTROS
+from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from tests.support import builders
 from tests.support.fact_names import facts_read_by
 from tests.support.facts_text import facts_text
+from tests.support.wal import MemoryScratch
 from tests.unit.distros.recordings import host, recorded
 
 PACKAGE = Path(orchestrator.__file__).parent
@@ -118,6 +120,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     frozenset[str]: lambda _: frozenset(("10.0.0.1", "fe80::1")),
     float: lambda _: 0.0,
     int: len,
+    ScratchFile: lambda _: MemoryScratch(),
     memoryview: lambda text: memoryview(text.encode()),
     Host: lambda _: HOST,
     HostFacts: lambda _: HostFacts("master-1"),
