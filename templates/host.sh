@@ -103,7 +103,7 @@ action_state() { # DIRECTORY: prints the state of one attempt at one step, from 
 # indented by one space. Prints `refused` if the actions cannot be started. Repeating the call is harmless.
 # WRAPPER is the text of act.sh. Sets `all_done` if all actions have succeeded, so that the caller can append a check.
 act() {
-    all_done='' polls_left=$(($1 * 10)) state=$2 run=$3 attempt=$4 wrapper=$5
+    all_done='' tenths_left=$(($1 * 10)) state=$2 run=$3 attempt=$4 wrapper=$5
     shift 5
     start_actions "$@" || { echo refused; return 0; }
     while [ "$#" -gt 0 ]; do
@@ -158,7 +158,7 @@ run_in_unit() { # UNIT COMMAND... systemd before 236 has no --collect, and keeps
     systemd-run --collect "$@" 2>/dev/null || systemd-run "$@"
 }
 
-wait_for_action() { # Sets `outcome` for the action in `dir`. Polls ten times a second, at most `polls_left` times.
+wait_for_action() { # Sets `outcome` for the action in `dir`. Waits for `tenths_left` tenths of a second at most.
     while :; do
         outcome=$(action_state "$dir")
         case $outcome in
@@ -173,9 +173,14 @@ wait_for_action() { # Sets `outcome` for the action in `dir`. Polls ten times a 
             outcome="fenced $newest"
             break
         fi
-        polls_left=$((polls_left - 1))
-        [ "$polls_left" -gt 0 ] || break
-        sleep 0.1
+        [ "$tenths_left" -gt 0 ] || break
+        # The wrapper holds the lock until its last action has ended, so this wakes up at that moment.
+        if flock -s -w 1 9 2>/dev/null 9<"$state/lock"; then
+            tenths_left=$((tenths_left - 1))
+        else
+            tenths_left=$((tenths_left - 10))
+        fi
+        [ -s "$dir/exit" ] || sleep 0.03 # The wrapper may not have taken the lock yet.
     done
 }
 

@@ -184,6 +184,13 @@ async def test_action_longer_than_join_timeout_is_awaited(remote: Remote) -> Non
     assert (outcome.result, outcome.log) == (ActionResult.DONE, "end\n")
 
 
+async def test_action_ends_although_its_child_keeps_the_lock(remote: Remote) -> None:
+    await remote.settle("run", FIRST, 5)
+    outcome = await remote.run_action("start.slow", FIRST, script('sleep 60 & echo "$!"; sleep 0.3'))
+    os.kill(int(outcome.log), signal.SIGKILL)  # raises if the call has waited for the child
+    assert outcome.result is ActionResult.DONE
+
+
 async def test_timed_out_action_is_killed(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     outcome = await remote.run_action("stop.hang", FIRST, script("sleep 60", timeout_s=1))
