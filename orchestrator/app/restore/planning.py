@@ -82,7 +82,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing = await asyncio.gather(
-        discover_links_and_wals(cluster, masters),
+        discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
     )
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from orchestrator.app.replay.wal import MAX_LISTING_BYTES, wal_locations
 from orchestrator.app.session.cluster import Cluster
@@ -13,6 +13,8 @@ from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.model.call import Script
 from orchestrator.core.replay.sources import WalSource, parse_wal_listing
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.wire import encode_varint
 
 
 async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
@@ -29,15 +31,19 @@ async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, Hos
 
 
 async def discover_links_and_wals(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts]
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], snapshot: SnapshotFacts
 ) -> tuple[Relay, list[WalSource]]:
-    """Return the links between the masters and their copies of the WAL, with one SSH call to each master."""
+    """Return the links between the masters and their copies of the WAL, with one SSH call to each master.
+
+    Only the WALs of the snapshot's members can continue it, so the others may lack their owner and their end.
+    """
+    owners = owner_pattern(member.id for member in snapshot.members)
     wals: dict[str, list[WalSource]] = {}
 
     async def query(host: str, peers: tuple[str, ...]) -> str:
         etcd = facts_by_host[host].member.config
         assert etcd is not None, "the checks block a master without a configuration"
-        values = {**wal_locations(cluster, host, etcd), "peers": peers}
+        values = {**wal_locations(cluster, host, etcd), "owners": owners, "peers": peers}
         output = await cluster.query(host, Script(file="observe/wal_and_transfer.sh", values=values), MAX_LISTING_BYTES)
         wals[host] = parse_wal_listing(host, output.text)
         facts = parse_facts(output.text)
@@ -45,6 +51,14 @@ async def discover_links_and_wals(
 
     relay = await _discover(cluster, facts_by_host, query)
     return relay, [source for host in facts_by_host for source in wals[host]]
+
+
+def owner_pattern(member_ids: Iterable[str]) -> str:
+    """Return the value `owners` of `observe/wal.sh`. It selects every WAL if an id is malformed."""
+    try:
+        return "|".join(encode_varint(int(member_id, 16)).hex() for member_id in member_ids)
+    except ValueError:
+        return ""
 
 
 async def _discover(

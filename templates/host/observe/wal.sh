@@ -1,10 +1,14 @@
 # Lists the directories that hold a copy of etcd's write-ahead log (WAL): the member's own, those that restores have set
 # aside, and the archive of scheduled backups. Changes nothing.
-# values: data member [wal] state cluster [base_directory]
+# values: data member [wal] state cluster [base_directory] [owners]
 #   data, member, wal   etcd's data volume, its `member` directory, and its WAL directory if that is separate
 #   base_directory      the directory of the backup that the WAL is replayed onto, if that backup is on a master
+#   owners              if set, only the WALs of these members have their end reported, which costs megabytes each.
+#                       It has the members' ids as protobuf varints in hex, separated by `|`.
 {% include "host/lib/facts/facts.sh" %}
-{% include "host/lib/facts/maybe_gzip.sh" %}
+quick_gzip() { # The default level takes several times as long.
+    if command -v gzip >/dev/null; then gzip -c -1; else cat; fi
+}
 read_blocks() { # FILE FIRST COUNT: prints blocks of 256 KiB.
     dd if="$1" bs=262144 skip="$2" count="$3" 2>/dev/null
 }
@@ -22,6 +26,10 @@ last_data() {
     done
     read_blocks "$1" "$((low > 8 ? low - 8 : 0))" 8
 }
+is_wanted() { # SEGMENT: its second record has the member's id (etcd 3.5, server/wal/wal.go, Create).
+    if [ -z "$owners" ] || ! command -v od >/dev/null; then return 0; fi
+    od -A n -v -t x1 -N 256 "$1" | tr -d ' \n' | grep -qE "$owners"
+}
 number=0
 describe() { # KIND DIRECTORY
     last=
@@ -31,9 +39,9 @@ describe() { # KIND DIRECTORY
     [ -n "$last" ] || return 0
     echo "$1 $(stat -c %Y "$last") $2" | fact "wal_directory_$number"
     for file in "$2"/*.wal*; do echo "${file##*/}"; done | fact "wal_files_$number"
-    if [ "$1" != ARCHIVE ]; then
+    if [ "$1" != ARCHIVE ] && is_wanted "$last"; then
         head -c 256 "$last" | base64 | fact "wal_head_$number"
-        last_data "$last" | maybe_gzip | base64 | fact "wal_tail_$number"
+        last_data "$last" | quick_gzip | base64 | fact "wal_tail_$number"
     fi
     number=$((number + 1))
 }

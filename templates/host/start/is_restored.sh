@@ -14,7 +14,7 @@ deadline=0
 if [ -e "$starts" ]; then deadline=$(($(date +%s) + 5)); fi
 response=$(hashkv "$revision")
 while [ -z "$response" ] && [ "$(date +%s)" -lt "$deadline" ]; do
-    sleep 0.3
+    sleep 0.1 # The next member may be waiting for its turn.
     response=$(hashkv "$revision")
 done
 latest=$response

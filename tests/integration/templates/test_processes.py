@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import stat
 import subprocess
 import sys
 import time
@@ -208,3 +209,23 @@ def test_etcd_is_identified_by_its_open_database(isolated: FakeHost, start: Star
     result = isolated.act("down/processes.sh", member=isolated.member, seconds=1, ender="kubelet.service")
     assert (result.returncode, ours.wait(20), theirs.poll()) == (0, -signal.SIGTERM, None)
     assert isolated.look("down/is_down.sh", member=isolated.member, sockets=NOWHERE).returncode == 0
+
+
+@pytest.mark.parametrize("state", ["RUNNING", "STOPPED"])
+def test_containerd_is_asked_by_component_only_if_one_runs(
+    host: FakeHost, nsenter: tuple[str, ...], start: Start, state: str
+) -> None:
+    start("containerd")
+    process = start("renamed")
+    tasks = f"echo other 1 RUNNING; echo new {process.pid} {state}"
+    host.program("ctr", f'case "$*" in *tasks*) {tasks} ;; *kube-scheduler*) echo old; echo new ;; esac')
+    run = host.root / "run"
+    (run / "containerd").mkdir(parents=True)
+    os.mknod(run / "containerd/containerd.sock", stat.S_IFSOCK | 0o600)
+    own_run = ("unshare", "--mount", "sh", "-c", f'mount -n --bind {run} /run && exec "$@"', "sh")
+    shell = (*nsenter, *own_run, *host.shell)
+    result = is_quiet(replace(host, shell=shell))
+    if state == "RUNNING":
+        assert (result.returncode, result.stdout) == (1, f"kube-scheduler (pid {process.pid}) is alive\n")
+    else:
+        assert (result.returncode, len(host.calls)) == (0, 2)
