@@ -1,6 +1,4 @@
-"""The Protocol Buffers messages of Raft entries and etcd's requests, which the `protobuf` package decodes in C.
-
-The descriptors are built at import, so there is no generated code to keep in step with that package's version.
+"""The Protocol Buffers messages of Raft entries and etcd's requests.
 
 Source: etcd v3.6.16 api/etcdserverpb/{raft_internal,rpc}.proto, api/mvccpb/kv.proto; raft/raftpb/raft.proto.
 """
@@ -9,8 +7,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
+
+from orchestrator.etcd.descriptors import message_classes
 
 __all__ = [
     "WITHOUT_EFFECT",
@@ -27,7 +26,6 @@ Message = Any
 WITHOUT_EFFECT = frozenset((3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900))
 """Requests that change no key: reads, lease checkpoints, logins, and the versions and attributes of members."""
 
-# A field is `NUMBER NAME TYPE`. `[]` marks a repeated field, and `|` a member of the message's oneof.
 _MESSAGES = {
     "Entry": "1 kind uint64, 2 term uint64, 3 index uint64, 4 data bytes",
     "KeyValue": "1 key bytes, 2 create_revision int64, 3 mod_revision int64, 4 version int64, 5 value bytes, "
@@ -49,7 +47,7 @@ _MESSAGES = {
     "Usual": "6 txn UsualTxn, 100 header bytes",
     "UsualTxn": "1 compare UsualCompare, 2 success UsualWrite, 3 failure UsualRead",
     "UsualCompare": "2 target int64, 3 key bytes, 6 mod int64",
-    "UsualWrite": "2 put UsualPut",
+    "UsualWrite": "2 put |UsualPut, 3 delete |UsualRange",
     "UsualPut": "1 key bytes, 2 value bytes, 3 lease int64",
     "UsualRead": "1 read UsualRange",
     "UsualRange": "1 key bytes",
@@ -58,36 +56,9 @@ _MESSAGES = {
     "Revoke": "1 lease int64",
     "Alarm": "1 action int64, 2 member int64, 3 alarm int64",
 }
+_CLASSES = message_classes(_MESSAGES)
 
-
-def _build_pool() -> Any:
-    file = descriptor_pb2.FileDescriptorProto(name="etcd.proto")
-    for name, fields in _MESSAGES.items():
-        message = file.message_type.add(name=name)
-        if "|" in fields:
-            message.oneof_decl.add(name="choice")
-        for number, field_name, kind in map(str.split, fields.split(",")):
-            field, type_name = message.field.add(name=field_name, number=int(number)), kind.lstrip("[]|")
-            field.label = field.LABEL_REPEATED if kind.startswith("[]") else field.LABEL_OPTIONAL
-            if kind.startswith("|"):
-                field.oneof_index = 0
-            if type_name in _MESSAGES:
-                field.type, field.type_name = field.TYPE_MESSAGE, f".{type_name}"
-            else:
-                field.type = getattr(field, f"TYPE_{type_name.upper()}")
-    pool: Any = descriptor_pool.DescriptorPool()
-    pool.Add(file)
-    return pool
-
-
-_POOL = _build_pool()
-
-
-def _message_class(name: str) -> Any:
-    return message_factory.GetMessageClass(_POOL.FindMessageTypeByName(name))
-
-
-KeyValue = _message_class("KeyValue")
+KeyValue = _CLASSES["KeyValue"]
 # These raise `DecodeError`.
-parse_entry, parse_state = _message_class("Entry").FromString, _message_class("State").FromString
-parse_request, parse_usual = _message_class("Request").FromString, _message_class("Usual").FromString
+parse_entry, parse_state = _CLASSES["Entry"].FromString, _CLASSES["State"].FromString
+parse_request, parse_usual = _CLASSES["Request"].FromString, _CLASSES["Usual"].FromString

@@ -114,7 +114,7 @@ Maintenance = Compaction | LeaseGrant | LeaseRevoke | AlarmChange
 """The requests that are not key-value operations or transactions."""
 Request = Txn | Put | DeleteRange | Maintenance
 _TARGETS, _OPERATORS = dict(enumerate(CompareTarget)), dict(enumerate(CompareOperator))
-_MOD, _EQUAL, _READ = CompareTarget.MOD, CompareOperator.EQUAL, Read(0)
+_MOD = CompareTarget.MOD.value
 _OPERANDS = {target.value: target.name.lower() for target in CompareTarget}
 
 
@@ -123,8 +123,6 @@ def decode_request(data: bytes) -> Request | None:
 
     Raises ``UnsupportedError``.
     """
-    if usual := _decode_usual(data):
-        return usual
     try:
         if len(data) > 2 * _MAX_TXN_PARTS:  # a part takes two bytes or more, and about a hundred once it is parsed
             _require_few_parts(memoryview(data))
@@ -153,10 +151,11 @@ def decode_sender(data: bytes) -> tuple[bytes, int]:
         raise UnsupportedError(_MALFORMED) from error
 
 
-def _decode_usual(data: bytes) -> Txn | None:
-    """Decode a creation or an update by Kubernetes, in half the time. Return None for any other request.
+def decode_usual_write(data: bytes) -> tuple[Put | DeleteRange, int] | None:
+    """Return Kubernetes' write of one key, and the revision that the key must have; None for any other request.
 
-    The request has only the expected fields, each once, if they encode to the same bytes again.
+    This is a shortcut for ``decode_request``. The request has only the expected fields, each once, if they encode to
+    the same bytes again.
     """
     try:
         message = parse_usual(data)
@@ -164,14 +163,15 @@ def _decode_usual(data: bytes) -> Txn | None:
         return None
     message.DiscardUnknownFields()
     txn = message.txn
-    compare, put, has_failure = txn.compare, txn.success.put, txn.HasField("failure")
-    key = compare.key
-    if compare.target != _MOD or not key or put.key != key or message.SerializeToString() != data:
+    compare, write = txn.compare, txn.success
+    key, put = compare.key, write.put
+    if compare.target != _MOD or not key or message.SerializeToString() != data:
         return None
-    if has_failure and not txn.failure.HasField("read"):
+    if not txn.failure.HasField("read") and txn.HasField("failure"):
         return None
-    condition = Compare(key, b"", _MOD, _EQUAL, compare.mod)
-    return Txn([condition], [Put(key, put.value, put.lease)], [_READ] if has_failure else [])
+    if put.key == key:
+        return Put(key, put.value, put.lease), compare.mod
+    return (DeleteRange(key), compare.mod) if write.delete.key == key else None
 
 
 def _parse_unless_v2(data: bytes) -> Message | None:

@@ -107,6 +107,20 @@ class StateMachine:
         self.revision += bool(self._changes)
         return self._changes if is_accepted else None
 
+    def apply_if_current(self, write: Put | DeleteRange, expected: int, raft_index: int) -> bool:
+        """Write one key that has the expected revision, as most entries do. If this returns False, call ``apply``."""
+        if self.alarms or (old := self.get(write.key)).mod_revision != expected:
+            return False
+        self._changes, self._raft_index = [], raft_index
+        if isinstance(write, Put) and self._is_valid(write):
+            self._put(write, old)
+        elif isinstance(write, DeleteRange) and expected:
+            self._delete(write.key)
+        else:
+            return False
+        self.revision += 1
+        return True
+
     def _apply_maintenance(self, request: Maintenance) -> bool:
         match request:
             case Compaction(revision) if self.compacted < revision <= self.revision:
@@ -130,10 +144,6 @@ class StateMachine:
         """Run a request that may change keys. Like etcd, evaluate all conditions and checks before the first change."""
         if self.alarms and _needs_space(request):
             return False
-        if isinstance(request, Put):  # the rest would come to the same, but most of a replay's time goes here
-            if is_valid := self._is_valid(request):
-                self._put(request)
-            return is_valid
         operations = self._chosen_operations(request)
         writes = [operation for operation in operations if not isinstance(operation, Read)]
         if not writes:
@@ -149,7 +159,7 @@ class StateMachine:
                 raise UnsupportedError("a writing transaction that also reads a compacted or future revision")
         for write in writes:
             if isinstance(write, Put):
-                self._put(write)
+                self._put(write, self.get(write.key))
             else:
                 for key in self._keys_in(write.key, write.range_end):
                     self._delete(key)
@@ -192,8 +202,8 @@ class StateMachine:
         end = None if range_end == b"\0" else bisect_left(self._sorted_keys, range_end)
         return self._sorted_keys[bisect_left(self._sorted_keys, key) : end]
 
-    def _put(self, put: Put) -> None:
-        key, old, revision = put.key, self.get(put.key), self.revision + 1
+    def _put(self, put: Put, old: KeyState) -> None:
+        key, revision = put.key, self.revision + 1
         value = self.history.version_at(old.position).value if put.ignore_value and old.version else put.value
         lease = old.lease if put.ignore_lease else put.lease
         new = KeyVersion(key, old.create_revision or revision, revision, old.version + 1, value, lease)

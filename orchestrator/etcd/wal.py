@@ -16,6 +16,7 @@ import re
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from itertools import chain
 
 from crc32c import crc32c
@@ -30,11 +31,13 @@ _MAX_TORN_BYTES = 4096
 """A disk may have written the page after a torn one."""
 METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
 """The types of records."""
-_LENGTH = struct.Struct("<Q")
+FRAME_HEADER = struct.Struct("<I3sB")
+"""A frame begins with the record's length, whose three high bytes are never needed, and the size of the padding."""
 _SHORT_NUMBER = rb"([\x80-\xff]{0,4}+[\0-\x7f])"
 """Matches a varint of at most five bytes."""
 _RECORD = re.compile(rb"\x08([\x01-\x05])(?:\x10%b)?(?:\x1a%b)?" % (_SHORT_NUMBER, _SHORT_NUMBER))
 """Matches a walpb.Record up to its data: the type, the checksum and the data's length."""
+_encode_length = lru_cache(maxsize=4096)(wire.encode_varint)
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
 Record = tuple[int, int, memoryview, int]
@@ -107,12 +110,12 @@ def has_data_after_tear(unread: bytearray | memoryview, pieces: Iterable[bytes])
 def read_records(segment: memoryview, offset: int) -> Iterator[Record]:
     """Yield the records from ``offset`` on, up to the first malformed frame. The caller compares the checksums."""
     # The protobuf package would copy each record's data, which makes a search for a record's start quadratic.
-    size, unpack, match = len(segment), _LENGTH.unpack_from, _RECORD.match
+    size, unpack, match = len(segment), FRAME_HEADER.unpack_from, _RECORD.match
     while (start := offset + FRAME_BYTES) <= size:
-        (header,) = unpack(segment, offset)
-        end = start + (header & 0xFF_FFFF_FFFF_FFFF)
-        offset = end + (header >> 56 & 7)
-        if end - start > MAX_RECORD_BYTES or offset > size or offset % FRAME_BYTES:
+        record_bytes, high_bytes, padding = unpack(segment, offset)
+        end = start + record_bytes
+        offset = end + (padding & 7)
+        if record_bytes > MAX_RECORD_BYTES or high_bytes != b"\0\0\0" or offset > size or offset % FRAME_BYTES:
             return
         if not (record := match(segment, start, end)):
             return
@@ -120,16 +123,16 @@ def read_records(segment: memoryview, offset: int) -> Iterator[Record]:
         crc, data = 0, segment[record.end() : end]
         for byte in stored_crc[::-1]:
             crc = crc << 7 | byte & 0x7F
-        if crc >> 32 or (length or b"\0") != wire.encode_varint(len(data)):
+        if crc >> 32 or (length or b"\0") != _encode_length(len(data)):
             return
         yield kind[0], crc, data, offset
 
 
 def _frame_sizes(segment: bytearray | memoryview, offset: int) -> tuple[int, int]:
     """Return the size of the record and of its whole frame, or zeros if the length is impossible."""
-    (header,) = _LENGTH.unpack_from(segment, offset)
-    length = header & 0xFF_FFFF_FFFF_FFFF
-    return (length, FRAME_BYTES + length + (header >> 56 & 7)) if 0 < length <= MAX_RECORD_BYTES else (0, 0)
+    length, high_bytes, padding = FRAME_HEADER.unpack_from(segment, offset)
+    is_possible = 0 < length <= MAX_RECORD_BYTES and not any(high_bytes)
+    return (length, FRAME_BYTES + length + (padding & 7)) if is_possible else (0, 0)
 
 
 def _stream_records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[Record]:

@@ -77,7 +77,7 @@ class WalReader:
             self.crc = crc
             try:
                 if kind == wal.ENTRY:
-                    self._append(_decode_entry(data))
+                    self._append(decode_entry(data))
                 elif kind == wal.STATE:
                     yield from self._commit(parse_state(data.tobytes()).commit)
                 elif kind == wal.SNAPSHOT:
@@ -175,7 +175,7 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
                 break
             if kind == wal.ENTRY:
                 try:
-                    entry = _decode_entry(data)
+                    entry = decode_entry(data)
                 except wire.WireError:
                     false_starts += 1
                     break
@@ -202,7 +202,7 @@ def _is_torn(rest: memoryview) -> bool:
     return intact is None or (data_end - intact <= _PAGE_BYTES and bytes(_SECTOR_BYTES) in rest[:intact].tobytes())
 
 
-def _decode_entry(record: memoryview) -> RaftEntry:
+def decode_entry(record: memoryview) -> RaftEntry:
     try:
         entry = parse_entry(record.tobytes())
     except DecodeError as error:

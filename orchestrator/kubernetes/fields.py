@@ -64,11 +64,11 @@ def open_object(value: bytes) -> Message:
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
     """Return the type, such as `apps/v1 Deployment`, and the body of a protobuf value. Raises ``ObjectError``."""
     envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    return _type_name(_nested(envelope, _TYPE_META).tobytes()), _nested(envelope, _RAW)
+    return read_type_name(_nested(envelope, _TYPE_META).tobytes()), _nested(envelope, _RAW)
 
 
 @lru_cache(maxsize=64)
-def _type_name(type_meta: bytes) -> str:
+def read_type_name(type_meta: bytes) -> str:
     return f"{get_text(memoryview(type_meta), API_VERSION)} {get_text(memoryview(type_meta), KIND)}"
 
 

@@ -16,12 +16,16 @@ import json
 import struct
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import (
     CBOR_PREFIX,
+    METADATA,
     PROTOBUF_PREFIX,
+    SPEC,
+    STATUS,
     ObjectError,
     encryption_key_name,
     open_envelope,
@@ -76,8 +80,20 @@ class Schema:
         self._kinds, self._structs = kinds, structs
         self._fields: dict[str, dict[int, StructField]] = {}
 
-    def decode(self, value: bytes) -> DecodedObject:
-        """Decode a stored value. Raises ``ObjectError`` if it is encrypted, damaged, or of an unknown kind."""
+    @cached_property
+    def kinds_with_spec_and_status(self) -> frozenset[str]:
+        """The kinds whose only fields are the metadata, the spec and the status, numbered in that order."""
+        return frozenset(
+            kind
+            for kind, name in self._kinds.items()
+            if {number: field.name for number, field in self.fields(name).items()} == dict((METADATA, SPEC, STATUS))
+        )
+
+    def decode(self, value: bytes, *, only_metadata: bool = False) -> DecodedObject:
+        """Decode a stored value. Raises ``ObjectError`` if it is encrypted, damaged, or of an unknown kind.
+
+        With ``only_metadata``, the other fields may be left out.
+        """
         if encryption := encryption_key_name(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PROTOBUF_PREFIX):
@@ -91,7 +107,10 @@ class Schema:
         version, kind = type_name.split(" ")
         decoder = _ObjectDecoder(self)
         try:
-            decoded = decoder.struct(self._kinds[type_name], message, "")
+            if only_metadata:
+                decoded = {"metadata": decoder.struct("meta/v1.ObjectMeta", wire.nested(message, 1), "metadata.")}
+            else:
+                decoded = decoder.struct(self._kinds[type_name], message, "")
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {error}") from error
         unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())

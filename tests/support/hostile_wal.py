@@ -2,13 +2,18 @@
 
 from contextlib import suppress
 
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, list_changes
+from orchestrator.core.replay.edits import ObjectReader, find_edits
 from orchestrator.core.replay.inference import WriteInference
 from orchestrator.core.replay.point import AtEnd, BeforeDeletion
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import locate, snapshot_buckets
 from orchestrator.core.report.changes import change_rows, changes_document, reach_lines
 from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_search import search_entries
 from tests.support.wal import (
     BASE_INDEX,
     MemoryScratch,
@@ -50,3 +55,6 @@ def use_segment(segment):
     document = changes_document(list_changes(log.writes(), b"/registry/", ChangeFilter()), log, (), (), ())
     change_rows(document)
     reach_lines(document)
+    ActionFinder().add_all(find_edits(log.writes(), b"/registry/", ObjectReader(read_schema()), {}))
+    with suppress(WalError):
+        list(search_entries(memoryview(segment), lambda key: b"shop" in key))

@@ -57,13 +57,31 @@ class Workload:
         return revision
 
     def run(self, steps):
-        actions = [self.write, self.transact, self.delete, self.grant, self.revoke, self.compact]
-        for action in self.random.choices(actions, (10, 10, 3, 2, 1, 0.5), k=steps):
+        actions = [
+            self.write,
+            self.write_like_kubernetes,
+            self.transact,
+            self.delete,
+            self.grant,
+            self.revoke,
+            self.compact,
+        ]
+        for action in self.random.choices(actions, (6, 10, 10, 3, 2, 1, 0.5), k=steps):
             action()
             self.observe()
 
     def write(self):
         self.send("kv/put", self._put(self.random.choice(KEYS)))
+
+    def write_like_kubernetes(self):
+        """Put or delete a key if it has the revision that was read, or at times an outdated one."""
+        put = self._put(self.random.choice(KEYS))
+        key = {"key": put["key"]}
+        (current,) = call(self.member, "kv/range", key).get("kvs", [{"mod_revision": 0}])
+        expected = int(current["mod_revision"]) // self.random.choice((1, 1, 1, 2))
+        write = {"request_put": put} if self.random.random() < 0.7 else {"request_delete_range": key}
+        compare = {**key, "target": "MOD", "mod_revision": expected}
+        self.send("kv/txn", {"compare": [compare], "success": [write], "failure": [{"request_range": key}]})
 
     def delete(self):
         self.send("kv/deleterange", self._range(self.random.choice(KEYS)))
@@ -115,7 +133,13 @@ class Workload:
         call(self.member, "maintenance/alarm", {"action": "ACTIVATE", **alarm})
         for _ in range(steps):
             self.random.choice(
-                (self.write, self.delete, self.grant, lambda: self.send("kv/txn", self._txn([*KEYS], depth=2)))
+                (
+                    self.write,
+                    self.write_like_kubernetes,
+                    self.delete,
+                    self.grant,
+                    lambda: self.send("kv/txn", self._txn([*KEYS], depth=2)),
+                )
             )()
             self.observe()
         call(self.member, "maintenance/alarm", {"action": "DEACTIVATE", **alarm})

@@ -89,7 +89,7 @@ class _Log:
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
         inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
         writes = await session.cleanup.enter_async_context(inferring)
-        if any(write.value and encryption_key_name(write.value) for write in writes.log.writes()):
+        if writes.log.has_encrypted_values:
             await keys.fetch()
         notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
         return cls(session, keys, writes, notes, backup, address, present)
@@ -187,7 +187,10 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
         log.notes.append(f"some earlier values are older than the WAL and the members' history; {advice}")
     options = request.source.options(session, request.encryption_config)
     options += ["--snapshot", log.backup_address] if log.backup_address else []  # by then, `latest` may be newer
-    style = ActionFormat(log.reader, options, request.show_secrets, write_yaml if request.shows_diffs else None)
+    is_brief = not (request.as_json or request.shows_diffs)
+    style = ActionFormat(
+        log.reader, options, request.show_secrets, write_yaml if request.shows_diffs else None, is_brief
+    )
     with interruptible():
         # An entry for every write takes more memory than all the rest, so they are made only if they are shown.
         is_needed = request.as_json or request.lists_writes or not listed

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -10,14 +11,9 @@ from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.replay.inference import InferredLog, WriteInference
-from orchestrator.core.replay.window import (
-    NOBODY,
-    Place,
-    entries_with,
-    last_index_before,
-    read_head,
-)
+from orchestrator.core.replay.window import NOBODY, Place, last_index_before, read_head
 from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_search import search_entries
 
 
 @dataclass(slots=True)
@@ -48,7 +44,7 @@ class SegmentSearch:
             number, later = (middle, later) if is_before else (number, middle)
         if not await self._begins_before(number, time_s):
             return 0
-        index = await asyncio.to_thread(last_index_before, await self.wal.fetch(*self.places[number]), time_s)
+        index = await asyncio.to_thread(last_index_before, await self.wal.fetch_once(*self.places[number]), time_s)
         return max(index, self.places[number][1].first_index - 1, 0)
 
     async def _begins_before(self, number: int, time_s: float) -> bool:
@@ -58,17 +54,20 @@ class SegmentSearch:
     async def earlier_values(self, revisions: Mapping[bytes, int], first_index: int) -> dict[bytes, bytes]:
         """Return the value that each key had before an entry, if the WAL has it. ``revisions`` say where to look."""
         count = sum(segment.first_index < first_index for _, segment in self.places)
-        numbers: set[int] = set() if all(revisions.values()) else {*range(count)}
-        for revision in filter(None, set(revisions.values())):
-            first = await self._segment_of(revision, count, lean=1)
-            numbers.update(range(max(0, first), await self._segment_of(revision, count, lean=-1) + 1))
+        keys_in: defaultdict[int, set[bytes]] = defaultdict(set)
+        for key, revision in revisions.items():
+            first = await self._segment_of(revision, count, lean=1) if revision else 0
+            last = await self._segment_of(revision, count, lean=-1) if revision else count - 1
+            for number in range(max(0, first), last + 1):
+                keys_in[number].add(key)
         with open_scratch(self.spool.path) as scratch:
             inference = WriteInference(scratch, revisions.__contains__, 0, 1, allows_gaps=True, keeps_keys=True)
-            for source, segment in (self.places[number] for number in sorted(numbers)):
+            for number, keys in sorted(keys_in.items()):
+                source, segment = self.places[number]
                 self.wal.reporter.note(f"reading earlier values in {source}/{segment.file}")
-                await asyncio.to_thread(_feed, inference, await self.wal.fetch(source, segment), revisions, first_index)
-            last = {write.key: write.value for write in inference.finish().writes() if not write.is_doubtful}
-        return {key: value for key, value in last.items() if value}
+                await asyncio.to_thread(_feed, inference, await self.wal.fetch_once(source, segment), keys, first_index)
+            values = {write.key: write.value for write in inference.finish().writes() if not write.is_doubtful}
+        return {key: value for key, value in values.items() if value}
 
     async def _segment_of(self, revision: int, count: int, lean: int) -> int:
         """Return the last of the first ``count`` segments that begins at or before a revision; -1 if none does.
@@ -87,5 +86,7 @@ class SegmentSearch:
 
 
 def _feed(inference: WriteInference, segment: memoryview, keys: Collection[bytes], before_index: int) -> None:
-    for entry in entries_with(segment, keys, before_index):
+    for entry in search_entries(segment, keys.__contains__):
+        if entry.raft_index >= before_index:
+            return
         inference.feed(entry, NOBODY)

@@ -29,7 +29,7 @@ from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without
 from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.ports import Reporter
 
-HEAD_BYTES = 2 << 20
+_HEAD_BYTES = {".wal": 2 << 20, ".gz": 1 << 20}
 """Enough of a segment for the first renewals of the control plane's Leases."""
 MAX_LISTING_BYTES = 32 << 20
 """The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
@@ -89,21 +89,22 @@ class WalAccess:
         The segment to which etcd may be writing is read again if it looks damaged.
         """
         if source.kind is not SourceKind.LIVE or segment != source.segments[-1]:
-            return await self._fetch_once(source, segment)
+            return await self.fetch_once(source, segment)
         try:
-            content = await self._fetch_once(source, segment)
+            content = await self.fetch_once(source, segment)
         except WalError:  # gzip fails if the file's size changes, as it does when etcd closes the segment
-            content = await self._fetch_once(source, segment)
+            content = await self.fetch_once(source, segment)
         if (damage := await asyncio.to_thread(find_damage, content)) is None:
             return content
         del content
-        return await asyncio.to_thread(without_growth, await self._fetch_once(source, segment), damage)
+        return await asyncio.to_thread(without_growth, await self.fetch_once(source, segment), damage)
 
     async def fetch_head(self, source: WalSource, segment: Segment) -> memoryview:
-        """Return the first bytes of a segment, or all of an archived one. Raises like ``fetch``."""
-        return await self._fetch_once(source, segment, HEAD_BYTES if segment.file.endswith(".wal") else None)
+        """Return the first bytes of a segment, or all of an encrypted one. Raises like ``fetch``."""
+        return await self.fetch_once(source, segment, _HEAD_BYTES.get(posixpath.splitext(segment.file)[1]))
 
-    async def _fetch_once(self, source: WalSource, segment: Segment, head_bytes: int | None = None) -> memoryview:
+    async def fetch_once(self, source: WalSource, segment: Segment, head_bytes: int | None = None) -> memoryview:
+        """Like ``fetch``, but the end of a segment that etcd is writing may look damaged."""
         path = f"{source.directory}/{segment.file}"
         if source.host:
             assert self.cluster is not None

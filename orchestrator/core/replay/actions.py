@@ -79,7 +79,7 @@ class ActionFinder:
 
     def add(self, edit: Edit) -> None:
         self.last_values[edit.key] = edit.write.value
-        begins_deletion = edit.verb.is_deletion and edit.is_substantial and edit.key not in self._deleting
+        begins_deletion = edit.is_substantial and edit.verb.is_deletion and edit.key not in self._deleting
         action: Action | None
         if action := self._deleting.get(edit.key):
             self._follow(action, edit)
@@ -107,8 +107,8 @@ class ActionFinder:
         related = [action for uid in (edit.uid, *edit.owners) if (action := self._by_uid.get(uid))]
         if recent := [action for action in related if _is_within(action, edit, _FOLLOW_S)]:
             return max(recent, key=lambda action: action.edits[-1].revision)
-        if in_deleted_namespace := self._deleting.get(ObjectKey(NAMESPACES, "", edit.key.namespace)):
-            return in_deleted_namespace
+        if self._deleting and (deletion := self._deleting.get(ObjectKey(NAMESPACES, "", edit.key.namespace))):
+            return deletion
         last = self.actions[-1] if self.actions else None
         is_reaction = edit.is_substantial and not edit.owners and edit.key.resource not in ROUTINE_RESOURCES
         return last if last and last.edits and is_reaction and _is_within(last, edit, _PAUSE_S) else None

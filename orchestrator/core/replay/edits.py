@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache, partial
 from typing import Any
 
 from orchestrator.core.objects.authors import CONTROL_PLANE_MANAGERS, Author, find_author, managers_of
@@ -16,6 +17,7 @@ from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
+from orchestrator.kubernetes.status_updates import read_status_update
 
 Json = Any
 Object = Mapping[str, Json]
@@ -35,23 +37,24 @@ class ObjectReader:
     schema: Schema
     decrypt: Decrypt = without_keys
 
-    def read(self, value: bytes | None, etcd_key: bytes) -> Object | None:
+    def read(self, value: bytes | None, etcd_key: bytes, *, only_metadata: bool = False) -> Object | None:
         """Return the object, or None if there is no value, or it cannot be decrypted or decoded."""
         if not value:
             return None
         try:
-            decoded, _ = self.schema.decode(self.decrypt(value, etcd_key))
+            decoded, _ = self.schema.decode(self.decrypt(value, etcd_key), only_metadata=only_metadata)
         except ObjectError:
             return None
         return decoded if isinstance(decoded.get("metadata"), dict) else None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # a frozen one takes five times as long to create
 class Edit:
     """One write of one object. A deletion that takes several writes is its first; the others are by controllers.
 
     Attributes:
         old: The stored value that the write replaced; None for a creation, and if no source has it.
+        author: It may be unknown for an update that changed only the status.
         is_by_controller: Whether the cluster made the write by itself.
         is_substantial: False for an update that changed only the status, or continued a deletion.
         owners: The UIDs of the object's owners.
@@ -108,20 +111,28 @@ def find_edits(
     The exception is the deletion of a namespace or a CRD, which explains the deletions that follow it.
     """
     values: dict[bytes, bytes | None] = dict(earlier)
+    key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
     for write in writes:
         if write.is_doubtful:
             continue
-        key = parse_key(prefix, write.key)
+        key = key_of(write.key)
         old, values[write.key] = None if write.is_creation else values.get(write.key), write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
             yield _describe(key, write, old, reader)
 
 
 def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
-    before, after = reader.read(old, write.key), reader.read(write.value, write.key)
     plain = reader.decrypt(write.value, write.key) if write.value else b""
+    if old and (same := read_status_update(reader.decrypt(old, write.key), plain, reader.schema)):
+        uid, owners = same
+        return Edit(
+            key, ChangeVerb.UPDATED, write, old, is_by_controller=True, is_substantial=False, uid=uid, owners=owners
+        )
+    only_metadata = not (old and plain) and key.resource != "persistentvolumes"  # see `_is_automatic`
+    before = reader.read(old, write.key, only_metadata=only_metadata)
+    after = reader.read(write.value, write.key, only_metadata=only_metadata)
     author, is_substantial = Author(), True
-    if write.value is None or is_being_deleted(plain):
+    if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
         verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
         is_substantial = not (before and before["metadata"].get("deletionTimestamp"))
         if old is None and plain:  # the write that sets the deletion timestamp has the whole object

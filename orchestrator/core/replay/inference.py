@@ -13,11 +13,11 @@ first requests in the WAL expect several outdated revisions in ascending order, 
 
 from __future__ import annotations
 
+import struct
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
-from enum import IntEnum
-from itertools import pairwise
+from itertools import compress, count, pairwise
 from typing import NamedTuple
 
 from orchestrator.core.replay.reading import require_no_gap
@@ -35,17 +35,17 @@ from orchestrator.etcd.requests import (
     Txn,
     UnsupportedError,
     decode_request,
+    decode_usual_write,
 )
 from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 
 _MAX_REVISION = 1 << 62
 """No real cluster reaches this revision. Counting upwards from a lower one cannot overflow 64 bits."""
-
-
-class _Outcome(IntEnum):
-    """Whether a step created a revision. ``ASSUMED`` counts as a success, but nothing has confirmed it."""
-
-    FAILED, ASSUMED, SUCCEEDED = range(3)
+_FAILED, _ASSUMED, _SUCCEEDED = range(3)
+"""The outcomes of a step: whether it created a revision. An assumed one counts as a success that nothing confirms."""
+_WANTED_WRITE = struct.Struct("<Q?qIi")
+"""Precedes a key and its value in the scratch file: step, is_creation, expected, and their lengths (-1: deleted)."""
 
 
 class LoggedWrite(NamedTuple):
@@ -92,7 +92,7 @@ class WriteInference:
     """Infers the writes of a WAL. Call ``feed`` for each committed entry, and then ``finish``.
 
     Attributes:
-        is_wanted: Selects the keys whose writes are reported. Their values are kept in ``scratch``.
+        is_wanted: Selects the keys whose writes are reported. They are kept in ``scratch``.
         index: The Raft index of the last entry that was fed. Start with the index just before the first entry to read.
         voter_count: The number of the cluster's members, if it is known.
         allows_gaps: Whether to continue after a gap, instead of raising ``ForeignWalError``.
@@ -112,13 +112,11 @@ class WriteInference:
     _lease_keys: dict[int, set[bytes]] = field(default_factory=dict)
     _granted_leases: set[int] = field(default_factory=set)
     _alarms: set[tuple[int, int]] = field(default_factory=set)
-    # Each item is (step, key, is_creation, expected, start, end). The value is `scratch[start:end]`; -1 is a deletion.
-    _wanted_writes: list[tuple[int, bytes, bool, int, int, int]] = field(default_factory=list)
     _clock: RevisionClock = field(default_factory=RevisionClock)  # holds step numbers in place of revisions
     _gaps: list[int] = field(default_factory=list)  # the first step after each gap
     _doubtful_steps: set[int] = field(default_factory=set)
     _highest_expected: int = 0
-    _scratch_bytes: int = 0
+    _has_encrypted: bool = False
 
     @property
     def has_gap(self) -> bool:
@@ -147,10 +145,21 @@ class WriteInference:
             self._last_writes, self._lease_keys, self._granted_leases, self._alarms = {}, {}, set(), set()
             self._gaps.append(len(self._outcomes))
         self.index, self._cluster_id = entry.raft_index, owner.cluster_id
+        if entry.kind != NORMAL:
+            return
+        usual = decode_usual_write(entry.data)
+        if usual and isinstance(usual[0], Put) and not self._alarms:  # a shortcut for most entries
+            put, expected = usual
+            if (outcome := self._infer_from_revision(put.key, expected)) != _FAILED:
+                self._record(self._new_step(outcome), put, expected, is_creation=not expected)
+        else:
+            self._infer_request(entry.data)
+
+    def _infer_request(self, data: bytes) -> None:
         try:
-            request = decode_request(entry.data) if entry.kind == NORMAL else None
+            request = decode_request(data)
         except UnsupportedError:
-            self._new_step(_Outcome.ASSUMED)
+            self._new_step(_ASSUMED)
             return
         match request:
             case Txn():
@@ -163,7 +172,7 @@ class WriteInference:
                 keys = sorted(self._lease_keys.pop(lease, ()))
                 if keys or lease not in self._granted_leases:
                     has_key = any(self._is_certain(self._last_writes[key]) for key in keys)
-                    step = self._new_step(_Outcome.SUCCEEDED if has_key else _Outcome.ASSUMED)
+                    step = self._new_step(_SUCCEEDED if has_key else _ASSUMED)
                     for key in keys:
                         self._record(step, DeleteRange(key), 0, is_creation=False)
                 self._granted_leases.discard(lease)
@@ -176,7 +185,7 @@ class WriteInference:
             return
         if not writes:
             if any(not isinstance(operation, Read) for operation in (*txn.success, *txn.failure)):
-                self._new_step(_Outcome.ASSUMED)  # not from Kubernetes, but it may have made a revision
+                self._new_step(_ASSUMED)  # not from Kubernetes, but it may have made a revision
             return
         expected, is_creation = 0, False
         match txn.conditions:
@@ -187,49 +196,49 @@ class WriteInference:
             case [(key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))]:
                 outcome = self._infer_from_version(key, expected)
             case [] if any(isinstance(write, Put) for write in writes):
-                outcome = _Outcome.SUCCEEDED
+                outcome = _SUCCEEDED
             case _:
-                outcome = _Outcome.ASSUMED
+                outcome = _ASSUMED
         writes = [change for write in writes for change in self._single_key_writes(write)]
-        if outcome is not _Outcome.FAILED and writes:
+        if outcome != _FAILED and writes:
             step = self._new_step(outcome)
             for write in writes:
                 self._record(step, write, expected, is_creation=is_creation)
 
     def _is_certain(self, write: _LastWrite) -> bool:
-        return self._outcomes[write.step] == _Outcome.SUCCEEDED
+        return self._outcomes[write.step] == _SUCCEEDED
 
-    def _infer_from_version(self, key: bytes, expected: int) -> _Outcome:
+    def _infer_from_version(self, key: bytes, expected: int) -> int:
         """Infer whether a key had the expected version. The API servers use such a condition to elect a compactor."""
         if not (last := self._last_writes.get(key)):
-            return _Outcome.ASSUMED
+            return _ASSUMED
         if expected <= last.expected:
-            return _Outcome.FAILED
-        return _Outcome.SUCCEEDED if self._is_certain(last) else _Outcome.ASSUMED
+            return _FAILED
+        return _SUCCEEDED if self._is_certain(last) else _ASSUMED
 
-    def _infer_from_revision(self, key: bytes, expected: int) -> _Outcome:
+    def _infer_from_revision(self, key: bytes, expected: int) -> int:
         """Infer whether a key had the expected revision (0: absent), and learn the revision of its last write."""
         if not 0 <= expected < _MAX_REVISION:
-            return _Outcome.FAILED
+            return _FAILED
         last, self._highest_expected = self._last_writes.get(key), max(self._highest_expected, expected)
         if not last:
-            return _Outcome.ASSUMED
+            return _ASSUMED
         is_certain = self._is_certain(last)
         if not expected:
             if last.exists and (is_certain or not last.expected):  # after a creation, the key exists either way
-                return _Outcome.FAILED
-            return _Outcome.SUCCEEDED if is_certain else _Outcome.ASSUMED
+                return _FAILED
+            return _SUCCEEDED if is_certain else _ASSUMED
         if last.exists and expected > last.highest_expected:
             if is_certain:
                 self._revisions[last.step] = expected
-            return _Outcome.SUCCEEDED
+            return _SUCCEEDED
         if expected <= last.expected or (is_certain and not last.expected):
-            return _Outcome.FAILED
+            return _FAILED
         if last.expected:
-            self._outcomes[last.step] = _Outcome.FAILED  # the key still has a revision from before that write
+            self._outcomes[last.step] = _FAILED  # the key still has a revision from before that write
         else:  # the creation met an older object, unless this is a stale request for an earlier object of that name
             self._doubtful_steps.add(last.step)
-        return _Outcome.ASSUMED
+        return _ASSUMED
 
     def _single_key_writes(self, write: Put | DeleteRange) -> list[Put | DeleteRange]:
         """Expand a deletion into one for each known key in its range, or for the named key if that may exist."""
@@ -237,7 +246,7 @@ class WriteInference:
             return [write]
         if not write.range_end:
             last = self._last_writes.get(write.key)
-            return [write] if not last or last.exists or self._outcomes[last.step] == _Outcome.FAILED else []
+            return [write] if not last or last.exists or self._outcomes[last.step] == _FAILED else []
         has_no_end = write.range_end == b"\0"
         keys = (
             key
@@ -246,7 +255,7 @@ class WriteInference:
         )
         return [DeleteRange(key) for key in sorted(keys)] or [DeleteRange(write.key)]
 
-    def _new_step(self, outcome: _Outcome) -> int:
+    def _new_step(self, outcome: int) -> int:
         self._outcomes.append(outcome)
         self._revisions.append(0)
         return len(self._outcomes) - 1
@@ -262,13 +271,11 @@ class WriteInference:
         if value and CLOCK_KEYS in key:
             self._clock.add(key, value, step)
         if self.is_wanted(key):
-            start = self._scratch_bytes
-            if value is not None:
-                self.scratch.write(value)
-                self._scratch_bytes += len(value)
             is_creation = value is not None and (is_creation or bool(last and not last.exists))
-            end = -1 if value is None else self._scratch_bytes
-            self._wanted_writes.append((step, key, is_creation, expected, start, end))
+            header = _WANTED_WRITE.pack(step, is_creation, expected, len(key), -1 if value is None else len(value))
+            self.scratch.write(header + key + (value or b""))
+            if value and value.startswith(ENCRYPTED_PREFIX):
+                self._has_encrypted = True
 
     def finish(self) -> InferredLog:
         """Assign the revisions, and return the writes."""
@@ -277,28 +284,30 @@ class WriteInference:
             outcomes, revisions = self._outcomes[start:end], self._revisions[start:end]
             is_exact += _fill_in_revisions(outcomes, revisions)
             self._outcomes[start:end], self._revisions[start:end] = outcomes, revisions
-        values = self.scratch.view()
+        stored = self.scratch.view()
 
         def writes() -> Iterator[LoggedWrite]:
-            for step, key, is_creation, expected, start, end in self._wanted_writes:
-                if self._outcomes[step] != _Outcome.FAILED:
-                    value = None if end < 0 else values[start:end].tobytes()
-                    time_s = self._clock.time_at(step) or self._clock.first_time_s
-                    revision, is_doubtful = self._revisions[step], step in self._doubtful_steps
+            end = 0
+            while end < len(stored):
+                step, is_creation, expected, key_bytes, value_bytes = _WANTED_WRITE.unpack_from(stored, end)
+                start = end + _WANTED_WRITE.size + key_bytes
+                end = start + value_bytes if value_bytes > 0 else start
+                if self._outcomes[step] != _FAILED:
+                    time_s, until_s = self._clock.times_around(step)
                     yield LoggedWrite(
-                        key,
-                        revision,
+                        stored[start - key_bytes : start].tobytes(),
+                        self._revisions[step],
                         bool(is_exact[step]),
-                        value,
+                        None if value_bytes < 0 else stored[start:end].tobytes(),
                         is_creation,
-                        time_s,
-                        is_doubtful,
-                        self._clock.time_after(step),
+                        time_s or until_s,
+                        step in self._doubtful_steps,
+                        until_s,
                         expected,
                     )
 
         first, last = next(filter(None, self._revisions), 0), max(self._revisions, default=0)
-        return InferredLog(writes, first, last, self._clock.by_revision(self._revisions))
+        return InferredLog(writes, first, last, self._clock.by_revision(self._revisions), self._has_encrypted)
 
 
 @dataclass(frozen=True, slots=True)
@@ -309,6 +318,7 @@ class InferredLog:
     first_revision: int
     last_revision: int
     clock: RevisionClock
+    has_encrypted_values: bool = False
 
 
 def _fill_in_revisions(outcomes: bytearray, revisions: array[int]) -> bytearray:
@@ -316,25 +326,27 @@ def _fill_in_revisions(outcomes: bytearray, revisions: array[int]) -> bytearray:
 
     If the certain writes account for all revisions between two known ones, the assumed writes there are marked failed.
     """
-    known = [step for step, revision in enumerate(revisions) if revision]
+    known = array("Q", compress(count(), revisions))
     is_exact = bytearray(len(outcomes))
     if not known:
         return is_exact
     for start, end in pairwise(known):
-        between = outcomes[start + 1 : end]
-        unexplained = revisions[end] - revisions[start] - 1 - between.count(_Outcome.SUCCEEDED)
-        if unexplained == 0:
-            outcomes[start + 1 : end] = between.replace(bytes((_Outcome.ASSUMED,)), bytes((_Outcome.FAILED,)))
-        count_matches = unexplained in (0, between.count(_Outcome.ASSUMED))
-        for step in range(start + 1, end):
-            revisions[step] = min(revisions[step - 1] + (outcomes[step] != _Outcome.FAILED), revisions[end])
-            is_exact[step] = count_matches
         is_exact[start] = True
+        if end == start + 1:
+            continue
+        between = outcomes[start + 1 : end]
+        unexplained = revisions[end] - revisions[start] - 1 - between.count(_SUCCEEDED)
+        if unexplained == 0:
+            outcomes[start + 1 : end] = between.replace(bytes((_ASSUMED,)), bytes((_FAILED,)))
+        count_matches = unexplained in (0, between.count(_ASSUMED))
+        for step in range(start + 1, end):
+            revisions[step] = min(revisions[step - 1] + (outcomes[step] != _FAILED), revisions[end])
+            is_exact[step] = count_matches
     is_exact[known[-1]] = True
     for step in range(known[-1] + 1, len(outcomes)):
-        revisions[step] = revisions[step - 1] + (outcomes[step] != _Outcome.FAILED)
-        is_exact[step] = is_exact[step - 1] and outcomes[step] != _Outcome.ASSUMED
+        revisions[step] = revisions[step - 1] + (outcomes[step] != _FAILED)
+        is_exact[step] = is_exact[step - 1] and outcomes[step] != _ASSUMED
     for step in reversed(range(known[0])):
-        revisions[step] = max(1, revisions[step + 1] - (outcomes[step + 1] != _Outcome.FAILED))
-        is_exact[step] = is_exact[step + 1] and outcomes[step] != _Outcome.ASSUMED
+        revisions[step] = max(1, revisions[step + 1] - (outcomes[step + 1] != _FAILED))
+        is_exact[step] = is_exact[step + 1] and outcomes[step] != _ASSUMED
     return is_exact

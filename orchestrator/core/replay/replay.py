@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 from itertools import chain
-from typing import cast
 
 from orchestrator.core.replay.reading import ForeignWalError, UnreplayableEntryError, require_no_gap
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
@@ -30,6 +29,7 @@ from orchestrator.etcd.requests import (
     UnsupportedError,
     decode_request,
     decode_sender,
+    decode_usual_write,
 )
 from orchestrator.etcd.snapshot import ParsedSnapshot, read_learners
 from orchestrator.etcd.state_machine import StateMachine
@@ -252,6 +252,8 @@ class Replay:
         if entry.kind == CONF_CHANGE:
             self._change_membership(entry)
             return
+        if self._apply_usual_write(entry):
+            return
         request = decode_request(entry.data)
         if request is None:
             return
@@ -259,30 +261,47 @@ class Replay:
             user, auth_revision = decode_sender(entry.data)
             if user not in self._root_users or auth_revision < self._auth_revision:
                 raise UnsupportedError("a request with an outdated login, or by a user without the role root")
-        if isinstance(request, Txn) and self._check_expected_revision(request, entry.raft_index):
-            request = cast("Put", request.success[0])  # its only condition holds
+        if isinstance(request, Txn):
+            self._check_expected_revision(request, entry.raft_index)
         changes = self.machine.apply(request, entry.raft_index)
         if self.on_request:
             self.on_request(entry)
         if changes is not None and isinstance(request, Maintenance):
             self.side_effects.append((entry.raft_index, request))
         for change in changes or ():
-            if CLOCK_KEYS in change.key:
-                self.clock.add(change.key, change.value, change.mod_revision)
+            self.clock.add(change.key, change.value, change.mod_revision)
 
-    def _check_expected_revision(self, txn: Txn, index: int) -> bool:
-        """Return whether this is a Kubernetes update of its key's present revision. Raise if the key never had it.
+    def _apply_usual_write(self, entry: RaftEntry) -> bool:
+        """Apply a successful write by Kubernetes, faster than ``_apply`` can. Return False for any other entry."""
+        if self.base.facts.auth_enabled or not (usual := decode_usual_write(entry.data)):
+            return False
+        write, expected = usual
+        if not self.machine.apply_if_current(write, expected, entry.raft_index):
+            return False
+        if self.on_request:
+            self.on_request(entry)
+        if isinstance(write, Put):
+            if expected and write.value.startswith(_KUBERNETES_VALUES):
+                self._confirm(expected)
+            self.clock.add(write.key, write.value, self.machine.revision)
+        return True
+
+    def _confirm(self, revision: int) -> None:
+        self.updates_checked += 1
+        self.confirmed_revision = max(self.confirmed_revision, revision)
+
+    def _check_expected_revision(self, txn: Txn, index: int) -> None:
+        """Raise ``UnreplayableEntryError`` if a Kubernetes update expects a revision that its key never had.
 
         The API server read the expected revision from the real cluster. If the replay has one write too few or too
         many, nearly all later updates fail this check.
         """
         key, expected = _expected_revision(txn)
         if not expected:
-            return False
+            return
         state = self.machine.get(key)
         if expected == state.mod_revision:
-            self.updates_checked += 1
-            self.confirmed_revision = max(self.confirmed_revision, expected)
+            self._confirm(expected)
         elif expected > self.machine.revision or (
             state.version and self._key_never_had_revision(state.position, expected)
         ):
@@ -291,7 +310,6 @@ class Replay:
                 f"entry {index} updates {key.decode('utf-8', 'replace')} from revision {expected}, which that key "
                 "never had in the replay: the snapshot is from another history, or from a member that had diverged"
             )
-        return expected == state.mod_revision
 
     def _key_never_had_revision(self, position: int, revision: int) -> bool:
         """Return whether the known revisions of a key, from ``position`` backwards, skip this revision."""

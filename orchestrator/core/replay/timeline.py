@@ -42,7 +42,7 @@ class _Timetable:
 class RevisionClock:
     """Maps revisions to times and back. Call ``add`` with all writes in the order of their revisions, and then ask.
 
-    Only the renewals that `core.replay.clocks` trusts count. So ``time_at`` and ``time_after`` can be far apart.
+    Only the renewals that `core.replay.clocks` trusts count. So the ``times_around`` a revision can be far apart.
     """
 
     def __init__(self) -> None:
@@ -82,17 +82,17 @@ class RevisionClock:
         clock._revisions, clock._cached = array("Q", (max(0, revisions[step]) for step in self._revisions)), None
         return clock
 
-    def time_at(self, revision: int) -> float | None:
-        """Return the time of the last renewal up to a revision, in seconds since 1970; None if there is none."""
+    def times_around(self, revision: int) -> tuple[float | None, float | None]:
+        """Return the times of the last renewal up to a revision and of the next, in seconds since 1970, or None."""
         table = self._table
-        count = bisect_right(table.revisions, revision)
-        return table.times_s[count - 1] if count else None
+        count, times_s = bisect_right(table.revisions, revision), table.times_s
+        return times_s[count - 1] if count else None, times_s[count] if count < len(times_s) else None
+
+    def time_at(self, revision: int) -> float | None:
+        return self.times_around(revision)[0]
 
     def time_after(self, revision: int) -> float | None:
-        """Return the time of the first renewal after a revision; None if there is none."""
-        table = self._table
-        count = bisect_right(table.revisions, revision)
-        return table.times_s[count] if count < len(table.times_s) else None
+        return self.times_around(revision)[1]
 
     @property
     def renewal_count(self) -> int:

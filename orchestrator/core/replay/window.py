@@ -6,10 +6,8 @@ revision that it replaces, and that revision names the segment with the earlier 
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from itertools import chain
 
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import Segment, WalSource
@@ -18,11 +16,10 @@ from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.requests import Put, Txn, UnsupportedError, decode_request
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner, WalReader
+from orchestrator.etcd.wal_search import search_entries
 
 Place = tuple[WalSource, Segment]
 _HEAD_RENEWALS, _MAX_HEAD_ENTRIES = 12, 5000
-_FIRST_KEY = re.compile(rb"\x32[\x80-\xff]{0,4}[\0-\x7f]\x0a[\x80-\xff]?[\0-\x7f]\x10\x02\x1a([\0-\x7f])")
-"""Matches a transaction that compares a key's revision, as all of Kubernetes' do, up to that key if it is short."""
 NOBODY = WalOwner("", "any")
 
 
@@ -54,7 +51,8 @@ def last_index_before(segment: memoryview, time_s: float) -> int:
     """
     clock, marks = RevisionClock(), [0, 0]
     with suppress(WalError):  # the reading of the history reports it
-        renewals = (entry for entry in WalReader().read(segment, is_last=True) if CLOCK_KEYS in entry.data)
+        found = search_entries(segment, lambda key: CLOCK_KEYS in key)
+        renewals = (entry for entry in found if CLOCK_KEYS in entry.data)
         for number, entry in enumerate(renewals):
             if number % _HEAD_RENEWALS == 0 and (put := _first_put(entry)):
                 clock.add(put.key, put.value, entry.raft_index)
@@ -80,15 +78,3 @@ def replaced_revisions(log: InferredLog) -> dict[bytes, int]:
         if not write.is_doubtful:
             first.setdefault(write.key, None if write.is_creation else write.expected)
     return {key: revision for key, revision in first.items() if revision is not None}
-
-
-def entries_with(segment: memoryview, keys: Collection[bytes], before_index: int) -> Iterator[RaftEntry]:
-    """Yield a segment's entries that may write one of the keys, without decoding the others. Raises WalError."""
-    reader = WalReader()
-    for entry in chain(reader.read(segment, is_last=True), reader.pending):
-        if entry.raft_index >= before_index:
-            return
-        if (usual := _FIRST_KEY.match(entry.data)) is None or entry.data[
-            usual.end() : usual.end() + usual[1][0]
-        ] in keys:
-            yield entry

@@ -37,12 +37,14 @@ class ActionFormat:
     Attributes:
         options: Those with which `recover` finds the same cluster, WAL and keys.
         write_yaml: If given, each change has a diff of the whole object.
+        is_brief: Whether to describe only the first changes of a long action.
     """
 
     reader: ObjectReader
     options: Sequence[str] = ()
     show_secrets: bool = False
     write_yaml: Callable[[Any], str] | None = None
+    is_brief: bool = False
 
     def entry(self, action: Action, listed: Sequence[Edit]) -> ActionEntry:
         first, last = action.span
@@ -50,13 +52,15 @@ class ActionFormat:
         until_s = first.author.time_s or first.write.until_s
         undo = ("orchestrator", "recover", *self.options, "--undo", f"{first.revision}-{last.revision}")
         own = set(map(id, action.edits))
+        described = listed[:_MAX_CHANGES] if self.is_brief else listed
         return ActionEntry(
             first_revision=first.revision or None,
             last_revision=last.revision or None,
             time_utc=None if time_s is None else format_utc(time_s),
             latest_time_utc=format_utc(until_s) if time_s and until_s and until_s - time_s > MAX_PAUSE_S else None,
             author=action.author,
-            changes=tuple(self._change(edit, action, is_own=id(edit) in own) for edit in listed),
+            changes=tuple(self._change(edit, action, is_own=id(edit) in own) for edit in described),
+            omitted=len(listed) - len(described),
             other_changes=len(own - set(map(id, listed))),
             followed=action.followed,
             undo=shlex.join(undo) if action.edits and first.revision else "",
@@ -136,12 +140,10 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     revisions = f"revision {first}" if first == last else f"revisions {first}-{last}"
     time = " to ".join(filter(None, (action.time_utc, action.latest_time_utc))) or "time unknown"
     yield f"{time}  {revisions}, {_describe_author(action)}"
-    is_whole = any(change.diff for change in action.changes)
-    shown = action.changes if is_whole else action.changes[:_MAX_CHANGES]
-    for change in shown:
+    for change in action.changes:
         yield from (f"  {line}" for line in _change_lines(change, action))
-    if more := len(action.changes) - len(shown):
-        yield f"  and {more:,} more; --json lists them"
+    if action.omitted:
+        yield f"  and {action.omitted:,} more; --json lists them"
     if action.other_changes:
         yield f"  and {pluralize(action.other_changes, 'other change')}, which the undo includes"
     if action.followed and (action.undo or action.author):

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from pydantic import Field
+
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.replay.changes import NAMESPACES, ChangeVerb, ObjectChange
@@ -83,6 +85,7 @@ class ActionEntry(Frozen):
     other_changes: int
     followed: int
     undo: str
+    omitted: int = Field(default=0, exclude=True)  # only the text leaves changes out
 
 
 class ChangesDocument(Document):

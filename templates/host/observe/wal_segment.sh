@@ -1,6 +1,6 @@
 # Prints one segment of etcd's write-ahead log, compressed if it is not yet and gzip is installed. Changes nothing.
 # values: path [head_bytes]
-#   head_bytes   print only the beginning of a segment that is not compressed
+#   head_bytes   print only the beginning of the file
 {% include "host/lib/facts/maybe_gzip.sh" %}
 case $path in
 *.wal)
@@ -10,5 +10,11 @@ case $path in
         maybe_gzip "$path"
     fi
     ;;
-*) cat "$path" ;;
+*)
+    if [ -n "$head_bytes" ]; then
+        head -c "$head_bytes" "$path"
+    else
+        cat "$path"
+    fi
+    ;;
 esac

@@ -13,9 +13,11 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.replay.point import AtRevision
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import hash_kv, locate, snapshot_buckets
+from orchestrator.etcd.requests import DeleteRange, Put, decode_usual_write
 from orchestrator.etcd.verify import verify
 from orchestrator.etcd.versions import split_version
 from orchestrator.etcd.wal_reader import WalReader, read_owner
+from orchestrator.etcd.wal_search import search_entries
 from tests.integration.cli.command import orchestrator
 from tests.support import snapshots
 from tests.support.snapshots import EVERY_VERSION, tools_of
@@ -115,6 +117,19 @@ def test_replay_that_stops_early_has_the_clusters_hashkv(crashed):
     assert (sequence.stop_reason, replay.machine.revision) == ("", revision + 4)
     facts = open_buckets(snapshot_buckets(replay, locate(replay, AtRevision(revision), b"/registry/", ""))).facts
     assert (facts.compacted_revision, facts.hash_kv) == crashed.hashes[revision]
+
+
+def test_shortcuts_recognise_kubernetes_writes_as_etcd_encodes_them(crashed):
+    entries = list(WalReader().read(memoryview(crashed.segment()), is_last=True))
+    writes = {entry: usual[0] for entry in entries if (usual := decode_usual_write(entry.data))}
+    assert {type(write) for write in writes.values()} == {Put, DeleteRange}
+    last = max(writes)
+    of_one_term = [entry for entry in entries if entry.term == last.term]
+    (segment,) = encode_segments(map(entry_record, of_one_term))
+    passed_over = {*of_one_term} - {*search_entries(memoryview(segment), writes[last].key.__eq__)}
+    others = {entry for entry, write in writes.items() if write.key != writes[last].key}
+    assert others & {*of_one_term[1:]} <= passed_over
+    assert not passed_over & ({*writes} - others)
 
 
 @pytest.mark.full

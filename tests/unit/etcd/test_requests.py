@@ -18,6 +18,7 @@ from orchestrator.etcd.requests import (
     UnsupportedError,
     decode_request,
     decode_sender,
+    decode_usual_write,
 )
 from orchestrator.etcd.wire import encode
 from tests.support.wal import alarm, compact, grant, kubernetes_write, put, revoke
@@ -90,21 +91,17 @@ def test_size_of_a_transaction_is_bounded_across_its_nested_ones(monkeypatch):
         decode_request(encode((6, nested * 3)))
 
 
-def test_shortcut_for_kubernetes_agrees_with_the_full_decoder(monkeypatch):
-    def decode(data):
-        try:
-            return decode_request(data)
-        except UnsupportedError as error:
-            return str(error)
-
-    variants = []
-    for position, byte in enumerate(UPDATE):
-        variants += [UPDATE[:position] + bytes((byte ^ 1 << bit,)) + UPDATE[position + 1 :] for bit in range(8)]
-        variants += [UPDATE[:position], UPDATE + UPDATE[:position]]
-    with_shortcut = list(map(decode, variants))
-    assert requests._decode_usual(UPDATE)
-    monkeypatch.setattr(requests, "_decode_usual", lambda _: None)
-    assert with_shortcut == list(map(decode, variants))
+@pytest.mark.parametrize("usual", [UPDATE, kubernetes_write(b"key", None, 7)], ids=["update", "deletion"])
+def test_shortcut_for_kubernetes_agrees_with_the_full_decoder(usual):
+    variants = [usual]
+    for position, byte in enumerate(usual):
+        variants += [usual[:position] + bytes((byte ^ 1 << bit,)) + usual[position + 1 :] for bit in range(8)]
+        variants += [usual[:position], usual + usual[:position]]
+    assert decode_usual_write(usual)
+    for data in filter(decode_usual_write, variants):
+        write, expected = decode_usual_write(data)
+        condition = Compare(write.key, b"", CompareTarget.MOD, CompareOperator.EQUAL, expected)
+        assert decode_request(data) in (Txn([condition], [write], [Read(0)]), Txn([condition], [write], []))
 
 
 def test_user():

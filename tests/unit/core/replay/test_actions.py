@@ -179,3 +179,10 @@ def test_range_without_an_action_is_refused(revisions, reason):
 def test_invalid_range_is_refused(text):
     with pytest.raises(UsageError, match="FIRST-LAST"):
         parse_range(text)
+
+
+def test_brief_action_counts_the_changes_that_it_leaves_out():
+    cluster = Cluster()
+    for number in range(23):
+        cluster.put(f"configmaps/pay/conf-{number}")
+    assert cluster.lines(is_brief=True)[0][-3:-1] == ["  + configmap pay/conf-19", "  and 3 more; --json lists them"]

@@ -1,0 +1,35 @@
+"""Build message classes for the `protobuf` package, which decodes in C.
+
+The descriptors are built at import, so there is no generated code to keep in step with that package's version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+
+
+def message_classes(messages: Mapping[str, str]) -> dict[str, Any]:
+    """Return a class for each message, from its fields: `NUMBER NAME TYPE`, separated by commas.
+
+    Before a type, `[]` marks a repeated field, and `|` a member of the message's oneof.
+    """
+    file = descriptor_pb2.FileDescriptorProto(name="messages.proto")
+    for name, fields in messages.items():
+        message = file.message_type.add(name=name)
+        if "|" in fields:
+            message.oneof_decl.add(name="choice")
+        for number, field_name, kind in map(str.split, fields.split(",")):
+            field, type_name = message.field.add(name=field_name, number=int(number)), kind.lstrip("[]|")
+            field.label = field.LABEL_REPEATED if kind.startswith("[]") else field.LABEL_OPTIONAL
+            if kind.startswith("|"):
+                field.oneof_index = 0
+            if type_name in messages:
+                field.type, field.type_name = field.TYPE_MESSAGE, f".{type_name}"
+            else:
+                field.type = getattr(field, f"TYPE_{type_name.upper()}")
+    pool: Any = descriptor_pool.DescriptorPool()
+    pool.Add(file)
+    return {name: message_factory.GetMessageClass(pool.FindMessageTypeByName(name)) for name in messages}
