@@ -1,4 +1,5 @@
-# A Kublr cluster of three masters and two workers behind a bastion.
+# A Kublr cluster of three masters and two workers behind a bastion. Kublr is a commercial Kubernetes distribution;
+# most of these keys apply to kubeadm and systemd too.
 #
 # For each key, the host's own setting wins, then its group's `settings`, then `defaults`. A key that is not set comes
 # from your ssh_config, or has the default in its comment.
@@ -14,8 +15,8 @@ distribution: kublr
 
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
-  # all masters are down, so that you can restore the volumes. There is no default. Alternatively, name a hook,
-  # which is a program that restores the volumes:
+  # all masters are down, so that you can restore the volumes. A restore requires this key; `init` writes `none`.
+  # Alternatively, name a hook, which is a program that restores the volumes:
   #   volumes:
   #     hook: [/opt/storage/put-back, --all]  # runs without a shell; shown in the plan, so include no secrets
   #     on: masters                           # `masters`: as root on all masters at once; `laptop`: once, locally
@@ -27,11 +28,11 @@ policies:
   stop_timeout: 3
   # If a master is unreachable during the outage, `wait` waits for it, and `quorum` lets the others serve if they are
   # a quorum.
-  late_master: wait        # applies only to a manual restore
+  late_master: wait        # applies only to a manual restore, which uses etcd's own tool instead of Kublr's agent
   # The run restarts the workers after the restore, because they still cache state from the old etcd.
   workers:
     batch: 1               # the number of workers to restart at once, or a percentage such as 25%
-    restart: reboot        # reboots each machine, without a drain; also: pods, services (kubelet), none
+    restart: reboot        # the default: reboots each machine, without a drain; also: pods, services (kubelet), none
     max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
   # A manual restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000 if the
