@@ -11,6 +11,8 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, ValidationError
 from pydantic_core import from_json
 
+from orchestrator.reasons import json_fault, model_fault
+
 NEWER_RELEASE_MESSAGE = "written by a newer release; upgrade orchestrator"
 _BOM = b"\xef\xbb\xbf"
 
@@ -44,7 +46,7 @@ def load_stored(text: bytes, newest: int) -> dict[str, Any]:
     try:
         document = from_json(text.removeprefix(_BOM))
     except ValueError as error:
-        raise FormatError(f"not valid JSON: {error}") from error
+        raise FormatError(json_fault(error)) from error
     if not isinstance(document, dict):
         raise FormatError("not a JSON object")
     check_format(document.get("format"), newest)
@@ -56,9 +58,7 @@ def validate_stored(model: type[Model], document: dict[str, Any]) -> Model:
     try:
         return model.model_validate(document, extra="ignore")
     except ValidationError as error:
-        first = error.errors()[0]
-        path = ".".join(str(part) for part in first["loc"])
-        raise FormatError(f"damaged: {path[:100]}: {first['msg'][:100].lower()}") from error
+        raise FormatError(f"damaged: {model_fault(error)}") from error
 
 
 DEFAULT_INVENTORY = "orchestrator.yml"

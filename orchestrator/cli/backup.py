@@ -17,6 +17,7 @@ from orchestrator.cli.exit import run_command, show
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.core.backups.locations import parse_destination
+from orchestrator.core.backups.schedules import retention_days
 from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
@@ -39,7 +40,7 @@ def backup(
         int | None, typer.Option(metavar="N", min=1, help="Number of backups of this cluster to keep.")
     ] = None,
     keep_days: Annotated[
-        float | None, typer.Option(metavar="DAYS", min=0.0, help="Delete backups older than DAYS.")
+        str | None, typer.Option(metavar="DAYS", help="Delete backups older than this: 14, 2w.")
     ] = None,
     compress: Annotated[
         str, typer.Option(metavar=options.NAME, help="Compress: zstd or gzip.", autocompletion=one_of("zstd", "gzip"))
@@ -68,7 +69,8 @@ def backup(
             "--with-secrets stores every key of the cluster: name a public key with --encrypt-to", help_step
         )
     packing = make_codec_options(compress, encrypt_to or ())
-    request = BackupRequest(parse_destination(to), packing, all_masters, keep, keep_days, with_secrets)
+    days = None if keep_days is None else retention_days(keep_days)
+    request = BackupRequest(parse_destination(to), packing, all_masters, keep, days, with_secrets)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(take_backup, request, session), session, as_json)
 

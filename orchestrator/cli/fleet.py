@@ -17,8 +17,8 @@ from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import run_command, show
 from orchestrator.core.inventory.fleet import choose_clusters
 from orchestrator.core.report.fleet import FleetAction
-from orchestrator.core.text import parse_seconds
 from orchestrator.core.timeouts import FLEET_JOB_S
+from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError
 
 commands = typer.Typer()
@@ -68,7 +68,7 @@ def fleet(
     if scheduler and identity:
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
     clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
-    limit_s = parse_seconds(time_limit) if time_limit else FLEET_JOB_S
+    limit_s = parse_period(time_limit) if time_limit else FLEET_JOB_S
     request = FleetRequest(cast(FleetAction, action), file, clusters, limit_s, jobs, etcd, scheduler, identity, junit)
     session = Session(host_timeout=host_timeout, quiet=quiet)
     show(run_command(run_fleet, request, session), session, as_json, print_fleet)

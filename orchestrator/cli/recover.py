@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
+from datetime import datetime
 from pathlib import Path
 from typing import Annotated
 
@@ -23,7 +23,7 @@ from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.point import deletion_points
 from orchestrator.core.replay.undo import parse_range
-from orchestrator.core.text import parse_seconds
+from orchestrator.core.times import parse_time
 from orchestrator.errors import UsageError, suggest_retry
 from orchestrator.formats import DEFAULT_INVENTORY
 
@@ -70,7 +70,9 @@ def changes(
         str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")
     ] = "",
     deleted: Annotated[bool, typer.Option("--deleted", help="Only deletions.")] = False,
-    since: Annotated[str, typer.Option("--since", metavar="PERIOD", help="Only the last 90m, 2h or 1d.")] = "",
+    since: Annotated[
+        str, typer.Option("--since", metavar="TIME", help="Start at a time, or a period ago: 14:02, 2h.")
+    ] = "",
     every_write: Annotated[bool, typer.Option("--all", help="List every write, also those of controllers.")] = False,
     diff: Annotated[bool, typer.Option("--diff", help="Show each change as a diff of the object's YAML.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
@@ -95,7 +97,8 @@ def changes(
     if every_write and diff:
         raise UsageError("--all lists writes without their content: omit it, or omit --diff")
     kinds, _, name = what.partition("/")
-    wanted = ChangeFilter((), name, namespace, deleted, time.time() - parse_seconds(since) if since else None)
+    since_s = parse_time(since, datetime.now(), allows_day=True).timestamp() if since else None
+    wanted = ChangeFilter((), name, namespace, deleted, since_s)
     source = LogRequest(wal or (), identity, SnapshotRequest.parse(snapshot, identity) if snapshot else None)
     request = ChangesRequest(source, wanted, kinds, encryption_config, every_write, diff, show_secrets, as_json)
     session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)

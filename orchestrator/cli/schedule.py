@@ -15,7 +15,7 @@ from orchestrator.app.backups import schedules
 from orchestrator.app.session.session import Session
 from orchestrator.cli import options
 from orchestrator.cli.exit import run_command, show
-from orchestrator.core.backups.schedules import ScheduleSettings, parse_period, parse_unit
+from orchestrator.core.backups.schedules import ScheduleSettings, parse_unit, timer_period, whole_retention_days
 from orchestrator.core.inventory.values import validate_host_path
 from orchestrator.core.report.backups import ScheduleChange
 from orchestrator.errors import UsageError
@@ -23,7 +23,7 @@ from orchestrator.errors import UsageError
 
 def schedule(
     inventory: options.Inventory,
-    every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 15m, 6h or 1d.")] = "6h",
+    every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 90m, 6h or daily.")] = "6h",
     on: Annotated[
         int | None, typer.Option("--on", metavar="N", min=1, help="How many masters take backups; by default up to 2.")
     ] = None,
@@ -31,16 +31,16 @@ def schedule(
         int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
     ] = 28,
     keep_days: Annotated[
-        int | None, typer.Option("--keep-days", metavar="DAYS", min=1, help="Delete backups older than DAYS.")
+        str | None, typer.Option("--keep-days", metavar="DAYS", help="Delete backups older than this: 14, 2w.")
     ] = None,
     folder: Annotated[
         str, typer.Option("--folder", metavar="PATH", help="Directory for the backups on the masters.")
     ] = "",
     encrypt_to: options.EncryptTo = None,
     verify: Annotated[
-        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 7d.")
+        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 1w.")
     ] = "",
-    wal: Annotated[bool, typer.Option("--wal", help="Also archive the WAL, to recover any moment.")] = False,
+    wal: Annotated[bool, typer.Option("--wal", help="Also archive the WAL, for points between backups.")] = False,
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="systemd unit to start if a backup fails.")
     ] = "",
@@ -65,9 +65,10 @@ def schedule(
     unit = parse_unit(on_failure) if on_failure else ""
     if verify and encrypt_to:
         raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
-    period, keys = parse_period(every), read_public_keys(encrypt_to or ())
-    verify_s = parse_period(verify, weekly=True) if verify else 0
-    settings = ScheduleSettings(period, on, folder, keep, keep_days, unit, keys, verify_s, wal)
+    period, keys = timer_period(every), read_public_keys(encrypt_to or ())
+    verify_s = timer_period(verify, weekly=True) if verify else 0
+    days = None if keep_days is None else whole_retention_days(keep_days)
+    settings = ScheduleSettings(period, on, folder, keep, days, unit, keys, verify_s, wal)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
 
     def preview(change: ScheduleChange) -> None:

@@ -55,17 +55,14 @@ def parse_rate(text: str) -> float:
     return rate
 
 
-def parse_seconds(text: str) -> int:
-    """Parse a period such as `90s`, `15m`, `12h` or `2d` into seconds. Raises UsageError."""
-    match = re.fullmatch(r"([0-9]{1,9})([smhd])", text)
-    if not match:
-        raise UsageError(f"invalid period {text!r} (expected for example 90m, 12h, 2d)")
-    return int(match[1]) * {"s": 1, "m": 60, "h": 3600, "d": 86400}[match[2]]
-
-
-def pluralize(number: int, noun: str) -> str:
+def pluralize(number: int, noun: str, plural: str = "") -> str:
     """Format a count: `1 worker`, `2 workers`, `100,321 keys`."""
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+    return f"{number:,} {agree(number, noun, plural or f'{noun}s')}"
+
+
+def agree(number: int, singular: str, plural: str) -> str:
+    """Return the words that agree with a count, such as `is` or `are`."""
+    return singular if number == 1 else plural
 
 
 def join_names(names: Sequence[str]) -> str:
@@ -78,6 +75,12 @@ def join_names(names: Sequence[str]) -> str:
 def one_per_line(heading: str, texts: Sequence[str]) -> str:
     """Format a single text as `heading: text`, and several texts as indented lines below the heading."""
     return f"{heading}: {texts[0]}" if len(texts) == 1 else "\n  ".join((f"{heading}:", *texts))
+
+
+def join_lines(text: str) -> str:
+    """Join messages, one to a line, so that they stay apart on a single line."""
+    lines = [line.strip() for line in text.splitlines() if line.strip()]
+    return " ".join([line if line[-1] in ".,:;" else f"{line};" for line in lines[:-1]] + lines[-1:])
 
 
 def with_advice(text: str, advice: str) -> str:

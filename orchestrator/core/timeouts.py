@@ -3,6 +3,9 @@
 A docstring that names an activity, such as "Stopping a systemd unit", describes the time limit for that activity.
 """
 
+from contextlib import suppress
+
+from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError
 
 QUERY_S = 60.0
@@ -198,6 +201,10 @@ def parse_host_timeout(text: str) -> float:
     """Parse the value of `--host-timeout`. Return QUERY_S if it is empty. Raises UsageError."""
     if not text:
         return QUERY_S
-    if not (text.isascii() and text.isdecimal() and len(text) <= 6 and int(text) >= QUERY_S):
-        raise UsageError(f"the host timeout must be a whole number of seconds, at least {QUERY_S:g}, not {text!r}")
-    return float(text)
+    with suppress(UsageError):
+        if QUERY_S <= (seconds := parse_period(text, bare_unit_s=1)) < 1_000_000:
+            return float(seconds)
+    raise UsageError(
+        f"the host timeout must be a period from 1m to 11d, or a whole number of seconds, at least {QUERY_S:g}, "
+        f"not {text!r}"
+    )

@@ -7,6 +7,8 @@ from typing import Any
 
 import yaml
 
+from orchestrator.reasons import InvalidValueError, reason_for
+
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the C loader is ten times as fast
 _MAX_SIZE, _VALUE_SIZE = 2 << 20, 20
 """A document's size is its number of characters plus a fixed amount for each value, with all aliases expanded."""
@@ -23,7 +25,13 @@ def read_documents(text: str) -> Iterator[Any]:
             yield next(documents)
     # PyYAML's constructors raise the last three errors if a tag does not fit its value, as in `!!bool x`.
     except (yaml.YAMLError, ValueError, RecursionError, LookupError, AttributeError, TypeError) as error:
-        raise ValueError(" ".join(str(error).split())[:200]) from error
+        raise InvalidValueError(_describe_fault(error)) from error
+
+
+def _describe_fault(error: Exception) -> str:
+    if isinstance(error, yaml.MarkedYAMLError) and (mark := error.problem_mark):
+        return f"line {mark.line + 1}, column {mark.column + 1}: {error.problem}"[:200]
+    return reason_for(error, "it has an invalid character, date, number or tag")
 
 
 def _check_document_sizes(text: str) -> Iterator[None]:
@@ -53,6 +61,6 @@ def _check_document_sizes(text: str) -> Iterator[None]:
                 yield
                 size, anchors = 0, {}
         if size > _MAX_SIZE or repeated > _MAX_REPEATED:
-            raise ValueError("it is too large, or its anchors repeat too much")
+            raise InvalidValueError("it is too large, or its anchors repeat too much")
         if len(open_collections) > _MAX_DEPTH:
-            raise ValueError(f"its nesting depth is more than {_MAX_DEPTH}")
+            raise InvalidValueError(f"its nesting depth is more than {_MAX_DEPTH}")

@@ -79,7 +79,7 @@ def decode_version(entry: memoryview) -> KeyVersion:
     try:
         stored = KeyValue.FromString(pair.tobytes())
     except DecodeError as error:
-        raise CorruptError(f"bucket 'key': a value is not an mvccpb.KeyValue: {error}") from error
+        raise CorruptError("bucket 'key': a value is not an mvccpb.KeyValue") from error
     return KeyVersion(
         stored.key, stored.create_revision, main_revision(revision), stored.version, stored.value, stored.lease
     )

@@ -28,6 +28,7 @@ from pydantic import (
 from pydantic_core import from_json
 
 from orchestrator.etcd.ids import hex_id
+from orchestrator.reasons import json_fault, model_fault
 
 T = TypeVar("T")
 _SHOWN_CHARACTERS = 200
@@ -173,9 +174,7 @@ def _parse(kind: type[T], path: str, body: str) -> T:
     try:
         return _adapter(kind).validate_python(from_json(body))  # `validate_json` copies its input into each error
     except ValidationError as error:
-        first = error.errors(include_url=False)[0]
-        where = ".".join(str(part) for part in first["loc"])
-        reason = f"{where}: {first['msg']}" if where else first["msg"]
+        reason = model_fault(error)
     except ValueError as error:
-        reason = f"Invalid JSON: {error}"
+        reason = json_fault(error)
     raise ResponseError(f"invalid response from etcd on {path}: {reason}; it begins with {body[:_SHOWN_CHARACTERS]!r}")

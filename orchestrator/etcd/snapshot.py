@@ -282,7 +282,9 @@ def _members(database: bbolt.Database) -> Iterator[SnapshotMember]:
             name, peer_urls = member.get("name", ""), member["peerURLs"]
             yield SnapshotMember(id=bytes(key).decode(), name=name, peer_urls=peer_urls)
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-            raise CorruptError(f"bucket 'members': {bytes(key)!r} is not a member: {error}") from error
+            raise CorruptError(
+                f"bucket 'members': {bytes(key).decode('ascii', 'replace')!r} is not a member"
+            ) from error
 
 
 def read_learners(database: bbolt.Database) -> set[str]:

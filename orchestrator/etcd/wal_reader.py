@@ -19,6 +19,7 @@ from orchestrator.etcd import wal, wire
 from orchestrator.etcd.ids import hex_id
 from orchestrator.etcd.messages import DecodeError, parse_entry, parse_state
 from orchestrator.etcd.wal import FRAME_BYTES, WalError, read_records
+from orchestrator.reasons import reason_for
 
 NORMAL, CONF_CHANGE = 0, 1
 """The types of Raft entries: a request, and a change of membership."""
@@ -85,7 +86,9 @@ class WalReader:
                 elif kind == wal.METADATA:
                     self.owner = _decode_owner(data)
             except (wire.WireError, DecodeError) as error:
-                raise WalError(f"the record at byte {end} is malformed: {error}") from error
+                raise WalError(
+                    f"the record at byte {end} is malformed: {reason_for(error, 'invalid protobuf')}"
+                ) from error
             end = following
         rest = segment[end:]
         if not end or (length_without_zeros(rest) and not (is_last and _is_torn(rest))):

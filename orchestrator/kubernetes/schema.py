@@ -31,6 +31,7 @@ from orchestrator.kubernetes.fields import (
     open_envelope,
     read_cbor,
 )
+from orchestrator.reasons import reason_for
 
 Json = Any
 _EMPTY = memoryview(b"")
@@ -112,7 +113,7 @@ class Schema:
             else:
                 decoded = decoder.struct(self._kinds[type_name], message, "")
         except (wire.WireError, struct.error, OverflowError) as error:
-            raise ObjectError(f"the object is damaged: {error}") from error
+            raise ObjectError(f"the object is damaged: {reason_for(error, 'a number is invalid')}") from error
         unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())
         return DecodedObject({"apiVersion": version, "kind": kind, **decoded}, unknown)
 

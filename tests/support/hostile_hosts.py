@@ -64,7 +64,7 @@ FILES = (
 )
 
 
-OPERATOR_INPUT_PARSERS = {"parse_location", "parse_destination", "parse_period", "parse_point", "parse_selector"}
+OPERATOR_INPUT_PARSERS = {"parse_location", "parse_destination", "parse_point", "parse_selector"}
 """These functions parse the operator's input, not host output."""
 
 

@@ -20,6 +20,7 @@ from orchestrator.adapters.user_file import read_file
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory, Variables, as_variables
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import UsageError
+from orchestrator.reasons import InvalidValueError, reason_for
 
 _SUFFIXES = ("", ".yml", ".yaml", ".json")
 _CONFIG_SETTINGS = {
@@ -58,9 +59,9 @@ def run_ansible_inventory(path: Path) -> object:
             env=os.environ | _STRICT_ENV,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise ValueError(str(error)) from error
+        raise InvalidValueError(reason_for(error, "it timed out")) from error
     if process.returncode != 0:  # do not show stderr: it quotes lines of the files, which may contain passwords
-        raise ValueError(f"exit code {process.returncode}")
+        raise InvalidValueError(f"exit code {process.returncode}")
     return json.loads(process.stdout)
 
 

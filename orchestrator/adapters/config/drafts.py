@@ -28,6 +28,7 @@ from orchestrator.core.text import one_per_line
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import guess_from_ansible
 from orchestrator.errors import UsageError, suggest_external
+from orchestrator.reasons import reason_for
 
 
 def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Inventory:
@@ -76,7 +77,8 @@ def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: boo
             try:
                 ansible_output = run_ansible_inventory(path)
             except ValueError as error:
-                warnings.append(f"values from Ansible's plugins: ansible-inventory failed ({error})")
+                reason = reason_for(error, "its output is not JSON")
+                warnings.append(f"values from Ansible's plugins: ansible-inventory failed ({reason})")
         if ansible_output:
             groups = read_groups("", ansible_output)
         else:

@@ -28,6 +28,7 @@ from orchestrator.adapters.local_socket import UnixHttpConnection, short_socket_
 from orchestrator.core.hosts.api_calls import CONNECTIONS, ApiRequest, ApiResponse, read_api_response
 from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 _SUPERVISOR = """
 exec 3<&0
@@ -136,7 +137,7 @@ class Kubectl:
             raise
         except (OSError, http.client.HTTPException) as error:
             connection.close()
-            return self._failure(str(error))
+            return self._failure(reason_for(error, CONNECTION_LOST))
         response = read_api_response(reply.status, text, reply.getheader("Retry-After", ""))
         # The proxy reports its own errors as plain text (k8s.io/kubectl, pkg/proxy/proxy_server.go).
         return self._failure(text or response.message) if reply.status in (500, 502) and not response.body else response

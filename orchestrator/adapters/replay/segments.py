@@ -79,7 +79,7 @@ def unpack_segment(stored: bytes, name: str, identity: Path | None = None) -> me
         try:
             stored = decrypt_bytes(stored, require_identity(identity, name), name)
         except OSError as error:
-            raise WalError(f"its encrypted content is damaged: {error}") from error
+            raise WalError("its encrypted content is damaged") from error
     if not stored.startswith(b"\x1f\x8b"):
         return memoryview(stored)
     content = bytearray()

@@ -11,6 +11,7 @@ from typing import Any
 
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import NOTIFY_S
+from orchestrator.reasons import reason_for
 
 
 def send_notification(address: str, report: Mapping[str, Any]) -> str:
@@ -49,7 +50,8 @@ def _post(address: str, report: Mapping[str, Any]) -> str:
                 return f"it redirects (HTTP {error.code}): use the final address"
             return printable(str(error.reason)) or f"HTTP {error.code}"
     except OSError as error:
-        return str(getattr(error, "reason", "") or error.strerror or "no response")
+        cause = error.reason if isinstance(error, urllib.error.URLError) else error
+        return cause if isinstance(cause, str) else reason_for(cause, "no response")
     except (ValueError, http.client.HTTPException):
         return "the address is not a valid URL, or the response is not HTTP"
 

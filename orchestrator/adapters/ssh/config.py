@@ -15,6 +15,8 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
+from orchestrator.reasons import InvalidValueError
+
 DEFAULT_PORT = 22
 ADDRESS_FAMILIES = {"any": socket.AF_UNSPEC, "inet": socket.AF_INET, "inet6": socket.AF_INET6}
 
@@ -124,7 +126,7 @@ class SettingsBuilder:
         """Expand the tokens in a shell command. Raises ValueError if the shell would interpret a token's value."""
         for token in re.finditer("%(.)", command):
             if _SHELL_SYNTAX.search(value := self._token(token)):
-                raise ValueError(f"{option}: {token[0]} is {value!r}, which a shell would interpret")
+                raise InvalidValueError(f"{option}: {token[0]} is {value!r}, which a shell would interpret")
         return re.sub("%(.)", self._token, command)
 
     def _expand_path(self, path: str) -> str:
@@ -158,7 +160,7 @@ class SettingsBuilder:
 def _parse_value(name: str, default: object, words: Sequence[str]) -> Any:
     """Return the value for a field of ``HostSettings``. Raises ValueError."""
     if not words:
-        raise ValueError("the value is missing")
+        raise InvalidValueError("the value is missing")
     if isinstance(default, tuple):
         return tuple(word for word in words if word.lower() != "none")
     word, keyword = words[0], words[0].lower()
@@ -176,4 +178,4 @@ def _parse_value(name: str, default: object, words: Sequence[str]) -> Any:
             return keyword
     else:
         return "" if keyword == "none" and name not in ("hostname", "user") else word
-    raise ValueError(f"{word!r} is not a valid value")
+    raise InvalidValueError(f"{word!r} is not a valid value")

@@ -19,6 +19,7 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh.config import HostSettings, SettingsBuilder
+from orchestrator.reasons import InvalidValueError, reason_for
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +62,9 @@ class _Reader:
 
     def read(self, path: Path, depth: int = 0) -> None:
         if depth > _MAX_INCLUDE_DEPTH:
-            raise ValueError(f"{path} includes itself, or is included more than {_MAX_INCLUDE_DEPTH} levels deep")
+            raise InvalidValueError(
+                f"{path} includes itself, or is included more than {_MAX_INCLUDE_DEPTH} levels deep"
+            )
         applies = True
         for number, text in enumerate(read_lines(path), start=1):
             if not (line := _LINE.match(text)):
@@ -77,9 +80,9 @@ class _Reader:
                 elif applies:
                     self._add(option, _split_words(option, line))
             except ValueError as error:
-                problem = f"{path} line {number}: {line['option']}: {error}"
+                problem = f"{path} line {number}: {line['option']}: {reason_for(error, 'a quote is not closed')}"
                 if option in _ESSENTIAL_WORDS | _ESSENTIAL_LISTS or (option == "match" and line["unterminated"]):
-                    raise ValueError(problem) from error
+                    raise InvalidValueError(problem) from error
                 log.warning("ssh_config: skipped %s", problem)
             for file in included:
                 self.read(file, depth + 1)
@@ -108,7 +111,7 @@ class _Reader:
             if condition in flags:
                 holds &= flags[condition] == expected
             elif condition not in (*subjects, "exec") or not (argument := argument or next(rest, "")):
-                raise ValueError(f"cannot evaluate {word!r}")
+                raise InvalidValueError(f"cannot evaluate {word!r}")
             elif condition in subjects:
                 holds &= _matches(subjects[condition], argument) == expected
             elif holds:
@@ -119,12 +122,12 @@ class _Reader:
 def _split_words(option: str, line: re.Match[str]) -> list[str]:
     """Return the words of an option's value. Raises ValueError."""
     if line["unterminated"]:
-        raise ValueError("a quote is not closed")
+        raise InvalidValueError("a quote is not closed")
     if not line["value"]:
-        raise ValueError("the value is missing")
+        raise InvalidValueError("the value is missing")
     words = [line["value"]] if option == "proxycommand" else shlex.split(line["value"])
     if option in _ESSENTIAL_WORDS and len(words) > 1:
-        raise ValueError("it takes only one value")
+        raise InvalidValueError("it takes only one value")
     return words
 
 

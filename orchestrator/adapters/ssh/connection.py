@@ -31,6 +31,7 @@ from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RECONNECT_S, SSH_CLOSE_S, STALLED_S
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
@@ -244,7 +245,9 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
 
     asyncssh's error classes overlap, so the most specific cases are tested first.
     """
-    text = str(error) or type(error).__name__
+    # An OSError without a number, such as that of our proxy, has its cause only as text.
+    otherwise = str(error) if isinstance(error, OSError) else "an SSH setting or key is invalid"
+    text = reason_for(error, otherwise or CONNECTION_LOST)
     if isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in text:
         return Failure.HOST_KEY, "host key revoked: a known_hosts file marks the key, or its CA, as @revoked"
     if isinstance(error, asyncssh.HostKeyNotVerifiable):

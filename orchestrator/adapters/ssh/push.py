@@ -26,6 +26,7 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.runs.markers import PartialUpload, parse_upload_state
 from orchestrator.core.timeouts import HASH_S
 from orchestrator.ports import HostReadError, Progress, PushSource
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
@@ -129,7 +130,7 @@ class Pusher:
                 async with asyncio.timeout(HASH_S):
                     stderr = await wait_and_read_stderr(process)
             except (asyncssh.Error, OSError) as error:
-                raise self._shell.unreachable_error(str(error)) from error
+                raise self._shell.unreachable_error(reason_for(error, CONNECTION_LOST)) from error
             exit_code = self._shell.exit_code(process)
         if exit_code and not stderr:
             # The receiving process was killed or its partial file is gone, because a newer upload has taken over.

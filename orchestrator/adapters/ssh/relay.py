@@ -34,6 +34,7 @@ from orchestrator.core.timeouts import SMALL_WRITE_S
 from orchestrator.core.transfer.chains import LAPTOP, Chain
 from orchestrator.core.transfer.relay import Link, Relay, is_public_key
 from orchestrator.ports import HostReadError, TransferJob, TransferObserver
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
@@ -264,7 +265,7 @@ class SshChainTransfer:
                 stderr = await wait_and_read_stderr(process)
                 reason = _decode_stderr(stderr) or reason
         except (SshError, asyncssh.Error, OSError) as error:
-            reason = str(error)
+            reason = reason_for(error, CONNECTION_LOST)
         self._report_link_failure(sender, reason, receiver)
 
     async def _send_from_laptop(self, process: Process) -> None:

@@ -17,6 +17,7 @@ from orchestrator.adapters.ssh.openssh import SshConfigResolver, default_configs
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.values import Login, parse_login
 from orchestrator.errors import UsageError, suggest_external
+from orchestrator.reasons import reason_for
 
 _MAX_JUMPS = 8
 
@@ -109,7 +110,8 @@ def _ssh_config_endpoint(
     try:
         settings = resolver.settings(configs, login.address, login.user, login.port)
     except (ValueError, OSError) as error:
-        raise UsageError(f"cannot read the ssh_config: {error}; correct it, or set `config: none`") from error
+        reason = reason_for(error, "it has an invalid value")
+        raise UsageError(f"cannot read the ssh_config: {reason}; correct it, or set `config: none`") from error
     return Endpoint(
         name=name,
         address=login.address,

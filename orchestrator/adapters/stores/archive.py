@@ -20,6 +20,7 @@ from orchestrator.core.backups.host_files import (
     find_unsafe_paths,
 )
 from orchestrator.formats import load_stored, validate_stored
+from orchestrator.reasons import InvalidValueError, reason_for
 
 _SELINUX_HEADER = "RHT.security.selinux"
 """The PAX header that holds a file's SELinux label (GNU tar, src/xheader.c)."""
@@ -42,7 +43,7 @@ def read_host_archive(content: bytes) -> tuple[HostFile, ...]:
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
             return tuple(sorted(_extract_files(archive, len(content)), key=lambda file: file.path))
     except _READ_ERRORS as error:
-        raise ValueError(f"damaged archive: {error}") from error
+        raise InvalidValueError(f"damaged archive: {reason_for(error, 'not a complete tar file')}") from error
 
 
 def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[HostFile]:
@@ -50,15 +51,15 @@ def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[Hos
     for entry in archive:
         path = f"/{entry.name.lstrip('/')}"
         if archive.pax_headers:  # tarfile would copy a global header into every entry
-            raise ValueError("it has a global header")
+            raise InvalidValueError("it has a global header")
         if entry.islnk():  # a hard link becomes a copy of its target
             entry = archive.getmember(entry.linkname)
         kind = _KINDS.get(entry.type)
         if kind is None or entry.size > archive_bytes:  # a sparse file can be larger than its archive
-            raise ValueError(f"{path!r} is not a regular file, a directory or a link")
+            raise InvalidValueError(f"{path!r} is not a regular file, a directory or a link")
         remaining_bytes -= entry.size
         if remaining_bytes < 0:
-            raise ValueError("its hard links and sparse files expand to more than twice its size")
+            raise InvalidValueError("its hard links and sparse files expand to more than twice its size")
         content = archive.extractfile(entry) if kind is FileKind.FILE else None
         yield HostFile(
             path=path,
@@ -106,11 +107,11 @@ def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostF
         else:
             top_level[host] = file
     if ARCHIVE_METADATA_FILE not in top_level:
-        raise ValueError(f"it has no {ARCHIVE_METADATA_FILE}")
+        raise InvalidValueError(f"it has no {ARCHIVE_METADATA_FILE}")
     about = validate_stored(ArchiveMetadata, load_stored(top_level[ARCHIVE_METADATA_FILE].content, newest=1))
     for host, files in files_by_host.items():
         for fault in find_unsafe_paths(files, about.folders.get(host, ())):
-            raise ValueError(f"{host}: {fault}")
+            raise InvalidValueError(f"{host}: {fault}")
     return about, {host: tuple(files) for host, files in files_by_host.items()}
 
 

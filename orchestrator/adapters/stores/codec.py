@@ -33,6 +33,7 @@ from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.backups.catalog import EncodedFile, FileFingerprint
 from orchestrator.errors import UsageError
 from orchestrator.etcd.bbolt import read_metas
+from orchestrator.reasons import InvalidValueError, reason_for
 
 _DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
     GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),
@@ -157,7 +158,9 @@ def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:
     """Convert an error to a UsageError. A system error is blamed on writing ``target``, and any other on the source."""
     if isinstance(error, OSError) and error.errno:
         return cannot_write_error(target, error)
-    return UsageError(f"{context}: {error}")
+    if isinstance(error, RuntimeError):  # from zipfile
+        return UsageError(f"{context}: it needs a password or an unsupported method; extract the snapshot yourself")
+    return UsageError(f"{context}: {reason_for(error, 'its data is incomplete or invalid')}")
 
 
 class _BoundedReader:
@@ -173,7 +176,7 @@ class _BoundedReader:
     def read(self, size: int = -1) -> bytes:
         data = self._file.read(size if 0 <= size <= _MAX_READ_BYTES else _MAX_READ_BYTES + 1)
         if len(data) > _MAX_READ_BYTES:
-            raise tarfile.ReadError("a file name or the file list is too long")
+            raise InvalidValueError("a file name or the file list is too long")
         return data
 
 
@@ -183,7 +186,7 @@ def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[b
     The name is the snapshot's path in the outermost archive, or empty if there is no archive.
     """
     if depth > _MAX_NESTING:
-        raise tarfile.ReadError(f"it has more than {_MAX_NESTING} nested layers")
+        raise InvalidValueError(f"it has more than {_MAX_NESTING} nested layers")
     head = file.read(HEAD_BYTES)
     file.seek(0)
     for magic, decompressor in _DECOMPRESSORS.items():
@@ -207,7 +210,7 @@ def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[b
 
 def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:
     if ".." in name.replace("\\", "/").split("/"):
-        raise tarfile.ReadError(f"the path {name!r} points outside the archive")
+        raise InvalidValueError(f"the path {name!r} points outside the archive")
     for _, snapshot in _find_snapshots(member, depth + 1):
         yield name, snapshot
 

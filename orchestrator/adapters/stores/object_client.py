@@ -19,6 +19,7 @@ from obstore.store import ObjectStore, from_url
 from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.core.text import format_duration, format_size, printable
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 if TYPE_CHECKING:
     from obstore import GetOptions
@@ -170,6 +171,8 @@ async def download(client: ObjectStore, key: str, limits: StoreTimeouts) -> Asyn
 
 def describe_store_error(error: Exception) -> str:
     """Return the cause of an obstore error as one readable line, without the library's debug output."""
+    if isinstance(error, OSError) and error.errno:
+        return reason_for(error, CONNECTION_LOST)
     summary, _, debug = str(error).partition("\n\nDebug source:")
     if kind := re.search(r"unknown variant `(\w+)`, expected `service_account`", summary):
         return f"Google credentials of the type {kind[1]} are not supported: set GOOGLE_SERVICE_ACCOUNT to a key file"
@@ -180,4 +183,4 @@ def describe_store_error(error: Exception) -> str:
     for pattern, template in _CAUSES:
         if match := re.search(pattern, debug):
             return printable(match.expand(template))
-    return printable((summary.strip() or type(error).__name__).splitlines()[0])
+    return printable((summary.strip() or "the request failed").splitlines()[0])

@@ -43,6 +43,7 @@ from orchestrator.errors import (
 )
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 _CHUNK_BYTES = 4 << 20
 """How much to transfer at a time. asyncssh splits a chunk into concurrent requests, so it costs one round trip."""
@@ -61,7 +62,8 @@ async def open_sftp(location: SftpLocation) -> AsyncIterator[SftpFiles]:
             raise error_class(error.detail, suggest_external("sftp", location.login)) from error
         except (asyncssh.Error, OSError) as error:
             raise UnreachableError(
-                f"{location}: SFTP is not available: {error}", suggest_external("sftp", location.login)
+                f"{location}: SFTP is not available: {reason_for(error, CONNECTION_LOST)}",
+                suggest_external("sftp", location.login),
             ) from error
         yield SftpFiles(client, location)
 
@@ -128,7 +130,7 @@ class SftpFiles:
             await self._discard(part_path)
             raise
         except (asyncssh.Error, OSError) as error:
-            raise unverified_upload_error(address, expected, str(error)) from error
+            raise unverified_upload_error(address, expected, reason_for(error, CONNECTION_LOST)) from error
         with self._translated_errors(f"{address} is stored and verified, but cannot be renamed to {file_name}"):
             if metadata:
                 await self._write_metadata_file(name, metadata)
@@ -250,7 +252,7 @@ class SftpFiles:
             is_lost = isinstance(error, asyncssh.SFTPConnectionLost | asyncssh.SFTPNoConnection)
             is_refusal = isinstance(error, asyncssh.SFTPError) and not is_lost  # such as a full disk, or no permission
             next_step = suggest_external("sftp", self._location.login) if is_refusal else suggest_retry()
-            raise OrchestratorError(f"{context}: {error}", next_step) from error
+            raise OrchestratorError(f"{context}: {reason_for(error, CONNECTION_LOST)}", next_step) from error
 
 
 async def _flush(file: asyncssh.SFTPClientFile) -> None:

@@ -105,5 +105,5 @@ def _map_file(path: Path) -> memoryview:
                 return memoryview(b"")
             return memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
     except (OSError, ValueError) as error:
-        reason = error.strerror if isinstance(error, OSError) else str(error)
+        reason = error.strerror if isinstance(error, OSError) else "it is not a regular file"
         raise UsageError(f"cannot read the snapshot {path}: {reason}", suggest_listing(path)) from error

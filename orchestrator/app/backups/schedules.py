@@ -35,7 +35,8 @@ from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import ScheduleChange, ScheduleStatus
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.text import one_per_line, parse_seconds, printable
+from orchestrator.core.text import join_lines, one_per_line, pluralize, printable
+from orchestrator.core.times import parse_period
 from orchestrator.errors import (
     OrchestratorError,
     RefusedError,
@@ -92,7 +93,7 @@ class NagiosRequest:
 
 async def judge_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
     try:
-        warn_s, critical_s = parse_seconds(request.warn_after), parse_seconds(request.critical_after)
+        warn_s, critical_s = parse_period(request.warn_after), parse_period(request.critical_after)
         status = await read_schedule_status(request.metrics_file, session)
     except OrchestratorError as error:
         reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
@@ -118,7 +119,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     desired: dict[str, dict[str, str]] = {name: {} for name in masters}
     if terms:
         if terms.master_count and terms.master_count > len(masters):
-            raise UsageError(f"--on {terms.master_count}: the inventory has {len(masters)} masters")
+            raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
         desired = render_schedule_files(
             cluster.inventory, observation.facts_by_host, cluster.distro, cluster.scripts, templates, terms
         )
@@ -168,7 +169,7 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Schedu
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
     for name, output in zip(names, outputs, strict=True):
         if output.failure or output.exit_code != 0:
-            reason = output.text.strip() or output.detail or str(output.failure or f"exit {output.exit_code}")
+            reason = join_lines(output.text) or output.detail or str(output.failure or f"exit {output.exit_code}")
             raise RefusedError(f"{name} cannot take these backups: {printable(reason)}")
 
 

@@ -39,6 +39,7 @@ from orchestrator.core.backups.locations import Destination
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.report.backups import BackupResult
+from orchestrator.core.text import pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd import keyspace
@@ -210,7 +211,7 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     """
     masters = {host.name for host in hosts}
     connected = masters & cluster.remotes.keys()
-    cluster.reporter.note(f"checking {len(connected)} of {len(masters)} masters")
+    cluster.reporter.note(f"checking {len(connected)} of {pluralize(len(masters), 'master')}")
     observation = await cluster.observe(masters, all_must_answer=False)
     refusals.refuse_claimed(observation)
     refusals.refuse_ambiguous_etcd(observation)

@@ -27,7 +27,7 @@ async def check_replay(replay: Replay, sequence: WalSequence, wal: WalAccess) ->
         ReplayCheck(
             name="sequence",
             has_passed=bool(sequence.used),
-            detail=f"checksums and order of {entries:,} entries that continue the base"
+            detail=f"checksums and order of {pluralize(entries, 'entry', 'entries')} after the base"
             if sequence.used
             else "no WAL was read",
         ),

@@ -22,7 +22,7 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, parse_wal_listing
-from orchestrator.core.text import printable
+from orchestrator.core.text import join_lines, printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
@@ -112,7 +112,7 @@ class WalAccess:
             script = Script(file="observe/wal_segment.sh", values=values, timeout_s=timeouts.COPY_S)
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
-                raise WalError(printable(output.detail or output.stderr[:200].decode("utf-8", "replace")))
+                raise WalError(printable(output.detail or join_lines(output.stderr[:200].decode("utf-8", "replace"))))
             return unpack_segment(output.stdout, path, self.identity)
         try:
             return unpack_segment(read_segment_file(Path(path), head_bytes), path, self.identity)

@@ -16,6 +16,7 @@ from orchestrator.core.backups.host_files import MAX_HOST_FILES_BYTES, ArchiveMe
 from orchestrator.core.backups.locations import LocalLocation, Location, parse_location
 from orchestrator.errors import UsageError
 from orchestrator.formats import NewerFormatError
+from orchestrator.reasons import reason_for
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,8 @@ async def open_archive(address: str, identity: Path | None, cluster: Cluster) ->
     except NewerFormatError as error:
         raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
-        raise UsageError(f"{location} is not an archive of `backup --with-secrets`: {error}") from error
+        reason = reason_for(error, "its content is damaged")
+        raise UsageError(f"{location} is not an archive of `backup --with-secrets`: {reason}") from error
     return Archive(_absolute_address(location), about, files)
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import difflib
 import json
+import math
 import posixpath
 import re
 import shlex
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 from jinja2 import DictLoader, Environment, StrictUndefined
@@ -19,12 +21,11 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
+from orchestrator.core.text import format_duration
+from orchestrator.core.times import DAY_S, HOUR_S, WEEK_S, parse_period
 from orchestrator.errors import RefusedError, UsageError
 
-_UNIT_SECONDS = {"m": 60, "h": 3600, "d": 86400}
 _DEFAULT_MASTER_COUNT = 2
-_DAY_S = 86400
-_WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
@@ -67,20 +68,32 @@ class ScheduleSettings:
         return tuple(word for key in self.encrypt_to for word in ("-r", key))
 
 
-def parse_period(text: str, *, weekly: bool = False) -> int:
-    """Parse a period such as `15m`, `6h` or `1d` into seconds. With ``weekly``, `7d` is accepted too.
+def timer_period(text: str, *, weekly: bool = False) -> int:
+    """Return the seconds of a period at which a timer can repeat evenly. Raises UsageError for any other."""
+    seconds = parse_period(text)
+    possible = [period_s for period_s in range(60, DAY_S + 1, 60) if not DAY_S % period_s]
+    if seconds in possible or (weekly and seconds == WEEK_S):
+        return seconds
+    nearest = format_duration(min(possible, key=lambda period_s: abs(period_s - seconds)))
+    rule = f"it must be {'a week, or ' if weekly else ''}a whole number of minutes that divides a day"
+    raise UsageError(f"invalid period {text!r}: {rule}, such as {nearest}")
 
-    Raises UsageError unless the period divides an hour or a day evenly.
-    """
-    if weekly and text == "7d":
-        return _WEEK_S
-    match = re.fullmatch(r"([1-9][0-9]*)([mhd])", text)
-    seconds = int(match[1]) * _UNIT_SECONDS[match[2]] if match else 0
-    cycle_s = 3600 if seconds < 3600 else _DAY_S
-    if not seconds or cycle_s % seconds or (seconds > 3600 and seconds % 3600):
-        examples = "6h, 1d, 7d" if weekly else "15m, 6h, 1d"
-        raise UsageError(f"invalid period {text!r}: it must divide an hour or a day (expected for example {examples})")
-    return seconds
+
+def retention_days(text: str) -> float:
+    """Return the days of `--keep-days`, which is a number or a period. Raises UsageError."""
+    with suppress(ValueError):
+        if (days := float(text)) >= 0:
+            return days
+    if (seconds := parse_period(text)) < HOUR_S:  # `6m`, meant as months, would delete nearly every backup
+        raise UsageError(f"invalid period {text!r}: it would keep backups for only {format_duration(seconds)}")
+    return seconds / DAY_S
+
+
+def whole_retention_days(text: str) -> int:
+    days = retention_days(text)
+    if days < 1 or not days.is_integer():
+        raise UsageError(f"invalid period {text!r}: a schedule keeps backups for a whole number of days, at least 1")
+    return int(days)
 
 
 def parse_unit(text: str) -> str:
@@ -108,10 +121,23 @@ def on_calendar(period_s: int, offset_s: int) -> str:
     hours, minutes, seconds = offset_s // 3600, offset_s // 60 % 60, offset_s % 60
     if period_s < 3600:
         return f"*-*-* *:{minutes:02}/{period_s // 60}:{seconds:02}"
-    if period_s == _WEEK_S:
-        return f"{_WEEKDAYS[offset_s // _DAY_S]} {on_calendar(_DAY_S, offset_s % _DAY_S)}"
-    repeated = f"/{period_s // 3600}" if period_s < _DAY_S else ""
+    if period_s == WEEK_S:
+        return f"{_WEEKDAYS[offset_s // DAY_S]} {on_calendar(DAY_S, offset_s % DAY_S)}"
+    repeated = f"/{period_s // 3600}" if period_s < DAY_S else ""
     return f"*-*-* {hours:02}{repeated}:{minutes:02}:{seconds:02}"
+
+
+def calendar_events(period_s: int, offset_s: int) -> list[str]:
+    """Return the `OnCalendar=` values that together fire once in every period.
+
+    One value repeats only within the hour or by whole hours. So 90 minutes need two values, each every three hours.
+    """
+    cycle_s = math.lcm(period_s, HOUR_S) if HOUR_S % period_s else period_s
+    return [on_calendar(cycle_s, start_s) for start_s in range(offset_s, cycle_s, period_s)]
+
+
+def _timer_value(period_s: int, offset_s: int) -> str:
+    return "\nOnCalendar=".join(calendar_events(period_s, offset_s))
 
 
 def backup_directory(cluster: str, directory: str) -> str:
@@ -163,7 +189,7 @@ def render_schedule_files(
         cluster, facts, offset_s = inventory.cluster, facts_by_host[host.name], index * settings.period_s // len(chosen)
         snapshot_script = distro.etcd.take_snapshot(host, facts)
         values = _common_values(host, cluster, settings) | {
-            "calendar": on_calendar(settings.period_s, offset_s),
+            "calendar": _timer_value(settings.period_s, offset_s),
             "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
             "take": scripts[snapshot_script.file],
             "facts": shell_assignments(_metadata_values(cluster, facts)),
@@ -227,7 +253,7 @@ def _verify_values(facts: HostFacts, settings: ScheduleSettings, offset_s: int) 
     if tool is None:
         raise RefusedError(f"{facts.host} cannot verify backups: neither the host nor etcd's container has etcdutl")
     tool_values = {"place": tool.place.value, "path": tool.path, "member": facts.member.config.member_path}
-    when = on_calendar(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
+    when = _timer_value(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
     return {"verify_calendar": when, "tool": shell_assignments(tool_values)}
 
 

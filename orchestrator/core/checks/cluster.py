@@ -16,6 +16,7 @@ from orchestrator.core.hosts.network import (
 )
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.text import agree, pluralize
 
 
 def check_policies(inventory: Inventory) -> Iterator[Finding]:
@@ -57,7 +58,8 @@ def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterato
     remedy = "restore with `--strategy manual`: its cluster has only the masters that remain, and one is enough"
     if not remaining:
         remedy = "set up a master again with an empty disk, and restore on it"
-    yield block("left-out", "", f"{remaining} of {remaining + lost} masters remain, which is not a quorum", remedy)
+    masters = f"{remaining} of {pluralize(remaining + lost, 'master')} {agree(remaining, 'remains', 'remain')}"
+    yield block("left-out", "", f"{masters}, which is not a quorum", remedy)
 
 
 def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:

@@ -16,7 +16,7 @@ from orchestrator.core.hosts.symptoms import pod_of
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.finding import Finding, Severity, warn
-from orchestrator.core.text import format_duration, format_utc, join_names, shell_line
+from orchestrator.core.text import agree, format_duration, format_utc, join_names, shell_line
 from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 
 _MAX_CAUSES = 3
@@ -231,7 +231,8 @@ def _diagnose_data(case: _Case) -> Diagnosis | None:
     alarms = case.named("live-alarm")
     if facts := find_master_with_alarm(case.masters, "CORRUPT"):
         if down := [host for host, other in case.masters.items() if not other.member.has_quorum]:
-            sentence = f"etcd reports corruption, and {join_names(down)} is down: replace it."
+            advice = agree(len(down), "is down: replace it", "are down: replace them, one at a time")
+            sentence = f"etcd reports corruption, and {join_names(down)} {advice}."
             return Diagnosis(sentence, suggest_command("join", down[0]), alarms)
         if case.named("data-differs"):
             sentence = "etcd reports corruption: find the divergent member."
@@ -258,7 +259,9 @@ def _diagnose_services(case: _Case) -> Diagnosis:
         cause = case.etcd.get(down[0])
         if cause and cause.outlook is Outlook.REPAIRABLE:
             return _repair(case, case.etcd, down[0], verdict)
-        advice = "Replace its member." if cause and not cause.remedy else "Start it, or replace its member."
+        advice = agree(len(down), "Start it, or replace its member.", "Start them, or replace their members.")
+        if cause and not cause.remedy:
+            advice = agree(len(down), "Replace its member.", f"Replace the member of {down[0]} first.")
         sentence = f"{_describe(case.etcd)} {verdict} {advice}".strip()
         return Diagnosis(sentence, suggest_command("join", down[0]), case.named("new-cluster"))
     if case.api:

@@ -128,7 +128,7 @@ def decompress_output(output: memoryview, max_bytes: int) -> Iterator[bytes]:
         try:
             piece = decompressor.decompress(chunk) if is_compressed else bytes(chunk)
         except zlib.error as error:
-            raise ResponseError(f"its response is damaged: {error}") from error
+            raise ResponseError("its response is damaged: it cannot be decompressed") from error
         done_bytes += len(piece)
         if done_bytes > max_bytes:
             raise ResponseError(f"its response has more than {max_bytes >> 20} MiB")

@@ -18,6 +18,7 @@ from itertools import accumulate
 from orchestrator.core.inventory.file_kinds import INI_SECTION, as_mapping
 from orchestrator.core.inventory.values import MAX_HOSTS
 from orchestrator.errors import UsageError
+from orchestrator.reasons import InvalidValueError, reason_for
 
 MAX_GROUPS = 2_000
 MAX_ENTRIES = 100_000
@@ -219,13 +220,13 @@ def _read_sections(inventory: AnsibleInventory, text: str) -> None:
                 group, kind = inventory.ensure_group(section[1]), section[2] or "hosts"
             _read_line(inventory, group, kind, "" if section else line)
         except ValueError as error:
-            raise UsageError(f"cannot read line {number}: {error}") from error
+            raise UsageError(f"cannot read line {number}: {reason_for(error, 'a quote is not closed')}") from error
 
 
 def _read_line(inventory: AnsibleInventory, group: AnsibleGroup, kind: str, line: str) -> None:
     """Add one line of a section. For an empty line, only check the section's kind. Raises ValueError."""
     if kind not in ("hosts", "children", "vars") or (line.startswith("[") and line.endswith("]")):
-        raise ValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without spaces")
+        raise InvalidValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without spaces")
     if not line:
         return
     if kind == "children":
@@ -243,7 +244,7 @@ def _split_assignment(text: str) -> tuple[str, str]:
     """Parse `NAME=VALUE`. Ansible reads the value as a Python literal if it is one. Raises ValueError."""
     name, equals, value = (part.strip() for part in text.partition("="))
     if not equals:
-        raise ValueError("expected NAME=VALUE")
+        raise InvalidValueError("expected NAME=VALUE")
     if not re.match(r"[\"']|None|[0-9]+\s", value):
         return name, value
     try:

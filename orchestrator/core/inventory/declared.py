@@ -25,6 +25,7 @@ from orchestrator.core.inventory.values import (
     LaptopPath,
     Name,
     Port,
+    Seconds,
     UnitName,
     UserName,
     WholeNumber,
@@ -174,7 +175,7 @@ class WorkerPolicy(_Model):
     max_failures: WholeNumber = Field(
         0, ge=0, description="Number of failed workers to tolerate. If more fail, no further batch starts."
     )
-    ready_timeout_s: WholeNumber = Field(600, ge=1, description="Seconds that a worker may take to become Ready again.")
+    ready_timeout_s: Seconds = Field(600, description="Seconds that a worker may take to become Ready again.")
 
     def batch_size(self, workers: int) -> int:
         """Return the batch size for this number of workers. A percentage is rounded down, but never below 1."""
@@ -195,7 +196,7 @@ class VolumesHook(_Model):
     undo: Argv | None = Field(
         None, description="Program that undoes the hook in an abort or a rollback. Default: you are asked to undo it."
     )
-    timeout_s: WholeNumber = Field(3600, ge=1, description="Seconds after which the hook or its undo is killed.")
+    timeout_s: Seconds = Field(3600, description="Seconds after which the hook or its undo is killed.")
     rerunnable: Boolean = Field(
         False, description="Whether the hook or its undo may run again if its result is unknown."
     )
@@ -218,8 +219,8 @@ class Policies(_Model):
         None,
         description="What to do with persistent volumes: pause, none, or a hook. Required for a restore.",
     )
-    stop_timeout: WholeNumber = Field(
-        3, ge=1, description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL."
+    stop_timeout: Seconds = Field(
+        3, description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL."
     )
     workers: WorkerPolicy = Field(default_factory=WorkerPolicy, description="How to restart the workers.")
     late_master: LateMaster = Field(

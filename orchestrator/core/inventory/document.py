@@ -219,7 +219,7 @@ def _describe_unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mappi
 
 
 def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any]) -> str:
-    """Describe one of pydantic's value errors, using pydantic's own message as the fallback."""
+    """Describe one of pydantic's value errors in the operator's words."""
     kind, value, context = detail["type"], detail["input"], detail.get("ctx", {})
     if correction := _suggest_correction(detail):
         return correction
@@ -245,7 +245,7 @@ def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any])
         return f"{value} is below {context['ge']}" if "ge" in context else f"{value} is above {context['le']}"
     if kind == "too_short":
         return "is empty; at least one entry is required"
-    return f"{value}: {detail['msg'][:1].lower()}{detail['msg'][1:]}"
+    return f"{value} is not valid here"
 
 
 def _suggest_correction(detail: ErrorDetails) -> str:

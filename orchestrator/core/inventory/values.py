@@ -11,7 +11,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, Wit
 from pydantic_core import PydanticCustomError
 
 from orchestrator.core.inventory.document import as_text, as_whole_number, intended_boolean
-from orchestrator.core.text import parse_seconds
+from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError
 
 MAX_HOSTS = 10_000
@@ -159,9 +159,14 @@ def _validate_period(value: object) -> object:
     if isinstance(value, int):
         return value
     try:
-        return parse_seconds(str(value))
+        return parse_period(str(value))
     except UsageError as error:
         raise ValueError(error.message) from error
+
+
+def _validate_seconds(value: object) -> object:
+    has_unit = isinstance(value, str) and value[-1:].isalpha()
+    return _validate_period(value) if has_unit else as_whole_number(value)
 
 
 def _validate_executable(argv: tuple[str, ...]) -> tuple[str, ...]:
@@ -235,10 +240,15 @@ SingleLines = Annotated[tuple[SingleLine, ...], BeforeValidator(_as_list), _ONE_
 """A list of single-line texts. One text may be written without the list."""
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
 """One or more paths on the laptop. One path may be written without the list."""
-Period = Annotated[
-    int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})
-]
+Period = Annotated[int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string"})]
 """A period, which is written with a unit (such as `12h`) and parsed into seconds."""
+Seconds = Annotated[
+    int,
+    Field(strict=True, ge=1),
+    BeforeValidator(_validate_seconds),
+    WithJsonSchema({"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string"}]}, mode="validation"),
+]
+"""A number of seconds, or a period such as `10m`."""
 Argv = Annotated[
     tuple[SingleLine, ...],
     Field(min_length=1),

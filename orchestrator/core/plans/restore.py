@@ -52,6 +52,7 @@ from orchestrator.core.plans.steps import (
 from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.plans.volumes import HookContext, volumes_phase
 from orchestrator.core.plans.workers import workers_phase
+from orchestrator.core.text import pluralize
 from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, describe_relay
 from orchestrator.etcd.details import Bump
@@ -337,7 +338,7 @@ def resolve_phase(masters: Sequence[Master], facts_by_host: Mapping[str, HostFac
         script_step(
             StepName.RESOLVE_HOSTS,
             master,
-            f"add {len(missing)} names to {master.host.paths.hosts}",
+            f"add {pluralize(len(missing), 'name')} to {master.host.paths.hosts}",
             {"hosts": master.host.paths.hosts, "lines": hosts_file_block(missing)},
             rerunnable=True,
             undo="remove the lines",

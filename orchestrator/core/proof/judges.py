@@ -17,7 +17,7 @@ from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.agreement import judge_equal, read_agreement_output
 from orchestrator.core.proof.api_queries import single_object
 from orchestrator.core.proof.restored import RestoreOutput, judge_cluster, judge_member
-from orchestrator.core.text import to_int
+from orchestrator.core.text import join_lines, to_int
 from orchestrator.etcd.members import Range, ResponseError, parse_members, parse_range
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.nodes import read_lease, read_node
@@ -56,7 +56,7 @@ def _describe_failure(output: Output) -> str:
 
 def _judge_exit(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     reasons = {
-        host: output.text.strip() or output.stderr.decode("utf-8", "replace").strip() or "not yet"
+        host: join_lines(output.text) or join_lines(output.stderr.decode("utf-8", "replace")) or "not yet"
         for host, output in host_outputs
         if output.exit_code != 0
     }
@@ -104,7 +104,7 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     if worker_output.failure:
         return ProbeVerdict(ProbeAnswer.NO, {worker: "no response yet"})
     if worker_output.exit_code != 0:
-        return ProbeVerdict(ProbeAnswer.NO, {worker: worker_output.text.strip() or "not restarted yet"})
+        return ProbeVerdict(ProbeAnswer.NO, {worker: join_lines(worker_output.text) or "not restarted yet"})
     restarted_at_s = to_int((worker_output.text.split() or [""])[-1])
     if not restarted_at_s:
         return ProbeVerdict(ProbeAnswer.NO, {worker: "it did not report when it was restarted"})
@@ -113,7 +113,8 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
         try:
             reasons += [] if output.failure else [_node_pending_reason(output, restarted_at_s)]
         except (ResponseError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
-            faults.append(f"cannot read its Node: {error}")
+            reason = "the response is incomplete" if isinstance(error, KeyError | IndexError) else error
+            faults.append(f"cannot read its Node: {reason}")
     # Require a majority, so that one faulty master cannot allow the next batch of workers to restart.
     if 2 * reasons.count("") > len(reasons):
         return ProbeVerdict(ProbeAnswer.YES)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.api_calls import ApiResponse, read_api_response
-from orchestrator.core.text import pluralize, strip_controls, to_int
+from orchestrator.core.text import agree, pluralize, strip_controls, to_int
 from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.frozen import Frozen
@@ -212,4 +212,5 @@ def _faults(expected: Mapping[str, int], by_resource: Mapping[str, ResourceListi
         if listing is None:
             yield f"{name}: no API serves it, and the file has {pluralize(number, 'object')}"
         elif listing.objects < number:
-            yield f"{name}: {listing.objects:,} of {number:,} objects are listed"
+            verb = agree(listing.objects, "is", "are")
+            yield f"{name}: {listing.objects:,} of {pluralize(number, 'object')} {verb} listed"

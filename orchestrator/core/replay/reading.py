@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence, Set
 from typing import Protocol
 
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, in_order_of_preference, would_win_election
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import agree, pluralize
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import RaftEntry, WalOwner, WalReader, read_owner
 from orchestrator.etcd.wire import WireError
@@ -150,7 +150,8 @@ class WalSequence:
         notes = [self.stop_reason]
         if self._uncommitted_count:
             entries = pluralize(self._uncommitted_count, "last write")
-            notes = [f"{entries} left out: only the WALs of a quorum of members can show that they were committed"]
+            subject = agree(self._uncommitted_count, "it was", "they were")
+            notes = [f"{entries} left out: only the WALs of a quorum of members can show that {subject} committed"]
         if self.used and self.used[-1].kept_by:
             notes.append(f"everything written after run {self.used[-1].kept_by}, which set this WAL aside")
         return "; ".join(filter(None, notes))

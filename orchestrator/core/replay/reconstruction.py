@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
+from orchestrator.core.replay.state import refuse_unlikely_revision
 from orchestrator.core.replay.timeline import CLOCK_KEYS, Deletions, RevisionClock, outside_window_error
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.etcd import keyspace, wire
@@ -58,7 +59,7 @@ def find_moment(past: Past, point: Point) -> Moment:
         case AtEnd():
             revision = last
         case AtRevision(revision):
-            pass
+            refuse_unlikely_revision(revision, last)
         case AtTime(moment):
             clock = log.clock if log and log.first_revision else _clock(snapshot, compacted)
             revision = clock.revision_at(moment.timestamp(), first, last)

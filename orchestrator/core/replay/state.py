@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import takewhile
@@ -11,7 +12,8 @@ from crc32c import crc32c
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.timeline import Deletions, OutOfReachError, outside_window_error
-from orchestrator.errors import RefusedError, suggest_point
+from orchestrator.core.text import format_utc
+from orchestrator.errors import RefusedError, suggest_command, suggest_point, suggest_retry
 from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import revision_key, split_entry
@@ -43,6 +45,8 @@ def locate(
     is outside what was replayed, and UsageError if it is ambiguous.
     """
     first, last = replay.base.facts.revision, replay.last_exact_revision
+    if isinstance(point, AtRevision):
+        refuse_unlikely_revision(point.revision, last, stop_reason)
     if stop_reason and not _is_within_replayed_part(replay, point):
         start = find_replayed_deletion(replay, point, prefix, decrypt) if isinstance(point, BeforeDeletion) else None
         nearest = start - 1 if start and first < start <= last else last
@@ -65,6 +69,21 @@ def locate(
     return ReplayPosition(
         replay.machine.history.raft_index(revision) if revision > first else replay.base_index, revision
     )
+
+
+def refuse_unlikely_revision(revision: int, last_revision: int, stop_reason: str = "") -> None:
+    """Raise RefusedError for a number so far beyond the WAL that its end is unlikely to be what the operator meant."""
+    if revision <= last_revision + min(max(last_revision, 100), 1_000_000):
+        return
+    message, digits = f"revision {revision} is far beyond the WAL's last revision, {last_revision}", str(revision)
+    if stop_reason:
+        message += f" (the replay ends early: {stop_reason})"
+    if len(digits) in (10, 13) and digits.startswith("1"):  # seconds or milliseconds
+        hint = f"for the Unix time {format_utc(int(digits[:10]))}, write @{digits[:10]}"
+        raise OutOfReachError(f"{message}; {hint}", suggest_retry("--at", f"@{digits[:10]}"))
+    clock = re.fullmatch(r"([01]?[0-9]|2[0-3])([0-5][0-9])([0-5][0-9])?", digits)
+    example = ":".join(filter(None, clock.groups())) if clock else "'2030-01-31 14:02'"
+    raise OutOfReachError(f"{message}; if you meant a time, write it like {example}", suggest_command("changes"))
 
 
 def too_new_base_error(revision: int, base_revision: int) -> RefusedError:

@@ -172,7 +172,7 @@ def _change_lines(change: ActionChange, action: ActionEntry) -> Iterator[str]:
         return
     details = [change.note] if change.note else list(map(_describe_field, change.fields[:_MAX_FIELDS]))
     if len(change.fields) > _MAX_FIELDS:
-        details.append(f"and {len(change.fields) - _MAX_FIELDS:,} more fields; see --diff")
+        details.append(f"and {pluralize(len(change.fields) - _MAX_FIELDS, 'more field')}; see --diff")
     if len(details) == 1:
         yield f"{name}  {details[0]}"
     else:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.output import Lines
-from orchestrator.core.text import join_names, pluralize, truncate_list
+from orchestrator.core.text import agree, join_names, pluralize, truncate_list
 
 
 def api_check_lines(check: ApiCheckResult) -> Lines:
@@ -26,8 +26,10 @@ def _verdict(check: ApiCheckResult) -> str:
         return f"not proven: {ready}, {pluralize(len(check.failures), 'failure')}"
     if not checked:
         return f"not proven: {ready}, and nothing more could be checked"
-    objects = f"hold the snapshot's objects ({pluralize(check.counted, 'resource')}), " if check.counted else ""
+    respond = f"{len(checked)} of {total} {agree(len(checked), 'responds', 'respond')}"
+    hold = agree(len(checked), "holds", "hold")
+    objects = f"{hold} the snapshot's objects ({pluralize(check.counted, 'resource')}), " if check.counted else ""
     nodes = f"{pluralize(check.ready_nodes, 'Node')} Ready"
     if check.unchecked:
-        return f"partly checked: {len(checked)} of {total} respond, {objects}{nodes}"
-    return f"proven: {len(checked)} of {total} respond, {objects}watches fresh, controllers running, {nodes}"
+        return f"partly checked: {respond}, {objects}{nodes}"
+    return f"proven: {respond}, {objects}watches fresh, controllers running, {nodes}"

@@ -79,12 +79,14 @@ def format_remedy(finding: Finding) -> str:
 
 def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> str:
     """Return the closing line of a check, such as `1 blocker, 2 warnings; 4 of 5 hosts are fine.`."""
-    counts = Counter(finding.severity for finding in findings if finding.checked)
+    entries = {finding.model_copy(update={"host": ""}) for finding in findings}  # as `group_findings` merges them
+    counts = Counter(finding.severity for finding in entries if finding.checked)
     totals = f"{pluralize(counts[Severity.BLOCK], 'blocker')}, {pluralize(counts[Severity.WARN], 'warning')}"
-    if not_checked := sum(not finding.checked for finding in findings):
+    if not_checked := sum(not finding.checked for finding in entries):
         totals += f", {not_checked} not checked"
     problems = [finding for finding in findings if finding.severity is not Severity.INFO]
     affected = {host for finding in problems for host in (finding.host, *finding.hosts)}
     if not hosts or any(not (finding.host or finding.hosts) for finding in problems):
         return f"{totals}."  # if the whole cluster has a problem, no host counts as fine
-    return f"{totals}; {sum(1 for host in hosts if host not in affected)} of {pluralize(len(hosts), 'host')} are fine."
+    fine = sum(host not in affected for host in hosts)
+    return f"{totals}; {fine} of {pluralize(len(hosts), 'host')} {'is' if 1 in (fine, len(hosts)) else 'are'} fine."

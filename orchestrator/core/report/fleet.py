@@ -12,7 +12,7 @@ from xml.etree import ElementTree as Xml
 from pydantic import Field
 
 from orchestrator.core.report.output import Result
-from orchestrator.core.text import format_duration, pluralize, printable
+from orchestrator.core.text import format_duration, join_lines, pluralize, printable
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UnprovenError
 from orchestrator.frozen import Document, Frozen
 
@@ -89,13 +89,25 @@ def sort_worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ..
     )
 
 
+def no_worker_message(zone: str) -> str:
+    return "there is no Dask worker" + (f" with the resource {zone}" if zone else "")
+
+
+def lacked_worker(result: ClusterResult) -> bool:
+    return result.verdict is ClusterVerdict.FAILED and result.what.startswith(no_worker_message(""))
+
+
 def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
-    """Yield a header and a row for each cluster."""
+    """Yield a header and a row for each cluster. Clusters that lacked the same Dask worker share a row."""
     yield "CLUSTER", "VERDICT", "AGE", "WHAT"
-    for result in results:
+    for result in (result for result in results if not lacked_worker(result)):
         first, *others = result.what.splitlines() or [""]
-        summary = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more lines)" if others[1:] else "")
+        summary = join_lines("\n".join((first, *others[:1]))) + (
+            f" ({pluralize(len(others) - 1, 'more line')})" if others[1:] else ""
+        )
         yield result.cluster, result.verdict, "" if result.age_s is None else format_duration(result.age_s), summary
+    for what, count in Counter(result.what for result in results if lacked_worker(result)).items():
+        yield pluralize(count, "cluster"), ClusterVerdict.FAILED, "", what
 
 
 def fleet_footer(results: Sequence[ClusterResult]) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from orchestrator.core.backups.catalog import ScheduledBackupMetadata, read_backup_metadata
-from orchestrator.core.backups.schedules import on_calendar, parse_period
+from orchestrator.core.backups.schedules import on_calendar, timer_period
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import run, wait
 from tests.e2e.lab.hosts import MASTERS
@@ -39,7 +39,7 @@ def test_scheduled_backup_runs_and_is_restored(
     lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
     assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
     for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
-        lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", on_calendar(parse_period(period), 30)])
+        lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", on_calendar(timer_period(period), 30)])
     shown = laptop.run("backup", "schedule", *arguments, "--dry-run")
     assert "+OnCalendar=*-*-* *:00/1:30" in shown.out, shown
     assert not lab.succeeds(MASTERS[0].name, ["sh", "-c", UNITS])

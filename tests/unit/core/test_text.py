@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.text import format_duration, format_size, join_names, one_per_line, pluralize, printable
+from orchestrator.core.text import (
+    format_duration,
+    format_size,
+    join_lines,
+    join_names,
+    one_per_line,
+    pluralize,
+    printable,
+)
 
 
 @pytest.mark.parametrize(
@@ -57,3 +65,7 @@ def test_printable_replaces_control_characters() -> None:
 def test_multiple_messages_get_one_line_each() -> None:
     assert one_per_line("stop", ["m1: no response"]) == "stop: m1: no response"
     assert one_per_line("stop", ["m1: no response", "m2: no response"]) == "stop:\n  m1: no response\n  m2: no response"
+
+
+def test_joined_messages_stay_apart() -> None:
+    assert join_lines("failed:\n a does not run\n\nb does not run\n") == "failed: a does not run; b does not run"

@@ -9,6 +9,7 @@ import pytest
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.pod import parse_pod
 
+INVALID_VALUE = "^it has an invalid character, date, number or tag$"
 LAYERS = 12
 REPEATED = "a0: &a0 [x]\n" + "".join(
     f"a{index}: &a{index} [{', '.join([f'*a{index - 1}'] * 9)}]\n" for index in range(1, LAYERS)
@@ -25,11 +26,11 @@ MERGED = "a0: &a0 {x: 1}\n" + "".join(
         (REPEATED, "anchors repeat too much"),
         ("&a [*a]", "anchors repeat too much"),
         ("[" * 100_000, "nesting depth"),
-        ("a: 2001-13-45", "month must be in"),
-        ("a: " + "9" * 5000, "digits"),
+        ("a: 2001-13-45", INVALID_VALUE),
+        ("a: " + "9" * 5000, INVALID_VALUE),
         ("a: {", "expected"),
         (MERGED, "anchors repeat too much"),
-        ("a: !!bool x", "x"),
+        ("a: !!bool x", INVALID_VALUE),
     ],
     ids=["repeated", "endless", "deep", "date", "number", "damaged", "merged", "tag"],
 )

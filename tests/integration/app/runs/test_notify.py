@@ -113,7 +113,7 @@ async def test_failing_address_is_reported_without_its_password(
     assert [note.partition(" was not notified: ")[2] for note in notes] == [
         "Not Found",
         "apprise does not support this address",
-        "[Errno 111] Connection refused",
+        "Connection refused",
     ]
     assert "s3cret" not in "".join(notes)
 

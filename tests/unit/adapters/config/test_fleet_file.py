@@ -95,7 +95,7 @@ def test_error_names_file_and_line(tmp_path: Path, text: str, message: str) -> N
 
 
 @pytest.mark.parametrize(
-    "text", ["  - {inventories: [a.yml], max_age: 1w}\n", "  - inventories: [no]\n", "  - {a\n", "  - !x y\n"]
+    "text", ["  - {inventories: [a.yml], max_age: 1x}\n", "  - inventories: [no]\n", "  - {a\n", "  - !x y\n"]
 )
 def test_one_mistake_gives_one_error(tmp_path: Path, text: str) -> None:
     with pytest.raises(UsageError) as caught:

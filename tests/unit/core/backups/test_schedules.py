@@ -21,12 +21,15 @@ from orchestrator.core.backups.schedule_status import (
 )
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
+    calendar_events,
     diff_schedule_files,
     on_calendar,
     on_failure_unit,
-    parse_period,
     parse_unit,
     render_schedule_files,
+    retention_days,
+    timer_period,
+    whole_retention_days,
 )
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.model.call import Script
@@ -57,21 +60,21 @@ def test_on_failure_unit_is_added_to_the_service() -> None:
     assert unit.replace("OnFailure=alert@backup.service\n", "") in "".join(files()["master-1"].values())
 
 
-@pytest.mark.parametrize(("text", "seconds"), [("1m", 60), ("15m", 900), ("6h", 21600), ("1d", 86400)])
+@pytest.mark.parametrize(("text", "seconds"), [("1m", 60), ("15m", 900), ("90m", 5400), ("6h", 21600), ("1d", 86400)])
 def test_valid_periods_are_parsed(text: str, seconds: int) -> None:
-    assert parse_period(text) == seconds
+    assert timer_period(text) == seconds
 
 
 def test_only_verifications_are_weekly() -> None:
-    assert parse_period("7d", weekly=True) == 7 * 24 * HOUR
+    assert timer_period("7d", weekly=True) == 7 * 24 * HOUR
     with pytest.raises(UsageError, match="7d"):
-        parse_period("7d")
+        timer_period("7d")
 
 
-@pytest.mark.parametrize("text", ["", "6", "7h", "7m", "90m", "96m", "0h", "h", "2d", "-1h"])
+@pytest.mark.parametrize("text", ["", "6", "7h", "7m", "90s", "100m", "0h", "h", "2d", "-1h"])
 def test_invalid_periods_are_refused(text: str) -> None:
     with pytest.raises(UsageError):
-        parse_period(text)
+        timer_period(text)
 
 
 @pytest.mark.parametrize(
@@ -318,3 +321,15 @@ def test_up_to_two_masters_take_backups_by_default(masters: int, scheduled: int)
         cluster, builders.masters(masters), KUBLR, builders.scripts(), read_templates(), settings
     )
     assert sum(map(bool, texts.values())) == scheduled
+
+
+def test_period_that_straddles_hours_needs_several_events() -> None:
+    assert calendar_events(5400, 2700) == ["*-*-* 00/3:45:00", "*-*-* 02/3:15:00"]
+
+
+def test_retention_is_days_or_a_period() -> None:
+    assert [retention_days(text) for text in ("0", ".5", "14", "2w", "36h")] == [0, 0.5, 14, 14, 1.5]
+    with pytest.raises(UsageError, match="only 6m"):
+        retention_days("6m")
+    with pytest.raises(UsageError, match="whole number of days"):
+        whole_retention_days("36h")

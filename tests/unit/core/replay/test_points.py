@@ -11,12 +11,14 @@ import pytest
 from orchestrator.core.replay.point import (
     AtEnd,
     AtRevision,
+    AtTime,
     BeforeDeletion,
     deletion_points,
     describe_point,
     parse_point,
 )
 from orchestrator.core.replay.state import locate
+from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_point
 from tests.support.wal import ApiServer, deleted_shop, sample_object
 
@@ -56,6 +58,19 @@ def test_points_without_a_time(text, point):
         ("23:50", "2030-01-30T22:50:00"),
         ("10m ago", "2030-01-31T14:20:00"),
         ("2 hours ago", "2030-01-31T12:30:00"),
+        ("09:46:24Z", "2030-01-31T09:46:24"),
+        ("15:00 UTC", "2030-01-30T15:00:00"),
+        ("2030-01-27 09:46:20 UTC", "2030-01-27T09:46:20"),
+        ("2030-01-27 09:46:20 +0100 CET", "2030-01-27T08:46:20"),
+        ("20300127t094620z", "2030-01-27T09:46:20"),
+        ("27.01.2030 9:46 UTC+2", "2030-01-27T07:46:00"),
+        ("2pm", "2030-01-31T13:00:00"),
+        ("12:05 AM", "2030-01-30T23:05:00"),
+        ("yesterday 14:00", "2030-01-30T13:00:00"),
+        ("noon yesterday", "2030-01-30T11:00:00"),
+        ("@1893456000", "2030-01-01T00:00:00"),
+        ("10M ago", "2030-01-31T14:20:00"),
+        ("1h02m ago", "2030-01-31T13:28:00"),
         ("1d-ago", "2030-01-30T14:30:00"),
         ("2030-01-31 15:02", "2030-01-31T14:02:00"),
         ("2029-07-01T15:02", "2029-07-01T13:02:00"),
@@ -235,3 +250,16 @@ def test_retry_names_the_backup_that_latest_stood_for(typed):
     step = replace(suggest_point(7), replaced_value=("latest", "m1:/b/a.db"))
     line = step.to_shell("", ["recover", *typed, "--at", "14:02"])
     assert line.replace("=", " ") == "orchestrator recover --snapshot m1:/b/a.db --at 7"
+
+
+@pytest.mark.parametrize("utc", ["2030-01-31T14:02:03Z", "2029-10-28T00:30:00Z", "2029-10-28T01:30:00Z"])
+def test_printed_times_are_accepted(utc):
+    point = AtTime(datetime.fromisoformat(utc).astimezone())
+    printed = (format_utc(point.moment.timestamp()), describe_point(point), describe_point(point).partition(" (")[0])
+    assert {parse_point(text, NOW) for text in printed} == {point}
+
+
+@pytest.mark.parametrize(("text", "hint"), [("1798364780", "write @1798364780"), ("1402", "like 14:02")])
+def test_number_far_beyond_the_revisions_gets_a_hint(text, hint):
+    with pytest.raises(RefusedError, match=hint):
+        revision_of(deleted_shop(), text)

@@ -18,6 +18,7 @@ def test_override_is_suggested_once_and_only_if_allowed(printed: Printed) -> Non
 
 def test_no_findings(printed: Printed) -> None:
     assert printed(print_findings, (), HOSTS) == "0 blockers, 0 warnings; 5 of 5 hosts are fine.\n"
+    assert printed(print_findings, (), HOSTS[:1]) == "0 blockers, 0 warnings; 1 of 1 host is fine.\n"
     assert printed(print_findings, ()) == "0 blockers, 0 warnings.\n"
 
 
