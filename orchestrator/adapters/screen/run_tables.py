@@ -34,7 +34,7 @@ from orchestrator.core.report.findings import group_hosts_by_message
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import RunStatus, event_line, holder_lines
-from orchestrator.core.report.runs import RunList, kept_data_lines, run_rows
+from orchestrator.core.report.runs import RunList, kept_data_heading, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import join_names, printable, truncate_list
@@ -124,7 +124,7 @@ def print_runs(console: Console, runs: RunList) -> None:
     for reason in history.unreadable.values():
         print_text(console, reason, "unreadable: ")
     for run in (run for run in history.runs if run.commands):
-        print_heading(console, f"{run.plan.run} can still be undone or cleaned up")
+        print_heading(console, kept_data_heading(run))
         print_pairs(console, kept_data_lines(run, runs.inventory))
     print_stopped_components(console, runs.down)
     if runs.is_recent:

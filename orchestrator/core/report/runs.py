@@ -35,6 +35,10 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
     yield from sorted(rows, reverse=True)
 
 
+def kept_data_heading(run: PastRun) -> str:
+    return f"{run.plan.run} can still be {'undone or ' if 'rollback' in run.commands else ''}cleaned up"
+
+
 def kept_data_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
     """Return labelled lines that say where a run keeps the old etcd data, and which commands still apply to the run.
 

@@ -11,6 +11,7 @@ from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers
+from orchestrator.core.text import join_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +102,12 @@ def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier
             names.append(name)
             name = by_name[name].plan.undoes if name in by_name else ""
     return tuple(name for name in names if name not in by_name or by_name[name].plan.kind is not PlanKind.PUT_BACK)
+
+
+def describe_kept_runs(runs: Sequence[PastRun], finished: Collection[str]) -> tuple[str, ...]:
+    """Name the runs whose data a `finish` leaves. A replaced restore has the only copy of the history before it."""
+    kept = [run.plan.run for run in runs if "finish" in run.commands and run.plan.run not in finished]
+    return (f"not deleted: the old data of {join_names(kept)}; to delete that too, use `finish RUN`",) if kept else ()
 
 
 def _finished_by(finish: Plan) -> Iterator[str]:

@@ -9,9 +9,16 @@ import pytest
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.undo.rollback import check_rollback
-from orchestrator.core.report.runs import RunList, describe_outcome, kept_data_lines, run_rows
+from orchestrator.core.report.runs import RunList, describe_outcome, kept_data_heading, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import parse_action_records
-from orchestrator.core.runs.past import ObservedRun, RunHistory, had_plan, past_runs, runs_finished_with
+from orchestrator.core.runs.past import (
+    ObservedRun,
+    RunHistory,
+    describe_kept_runs,
+    had_plan,
+    past_runs,
+    runs_finished_with,
+)
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
 
@@ -113,3 +120,10 @@ def test_backup_and_rehearsal_markers_do_not_imply_a_plan(step, expected):
     records = parse_action_records(f"act {step} 1-abcdef done 0")
     assert len(records) == 1
     assert had_plan({"master-1": records}) is expected
+
+
+def test_replaced_restore_keeps_its_data_until_it_is_finished() -> None:
+    runs = past_runs((observed_run("r3"), observed_run("r1")), unreadable=("r2",))
+    assert kept_data_heading(runs[1]) == "r1 can still be cleaned up"
+    assert "not deleted: the old data of r1;" in describe_kept_runs(runs, ("r3",))[0]
+    assert describe_kept_runs(runs, ("r3", "r1")) == ()
