@@ -12,15 +12,20 @@ import io
 import pickle
 import subprocess
 import sys
+from collections.abc import Callable
 from typing import Any
 
 import distributed
 from distributed.protocol import pickle as dask_pickle
 
+from orchestrator.core.report.fleet import no_worker_message
+from orchestrator.core.text import format_duration
 from orchestrator.core.timeouts import DASK_WORKER_WAIT_S
 from orchestrator.errors import UnreachableError, UsageError
 from orchestrator.ports import TaskLostError
+from orchestrator.reasons import reason_for
 
+_CHECKS_PER_WAIT = 6
 MAX_RESULT_BYTES = 1 << 20
 """The size limit for one cluster's result. Most of a result is what the checks found on the cluster's hosts."""
 
@@ -45,8 +50,9 @@ class DaskWorkers:
 
     is_local = False
 
-    def __init__(self, address: str, module: str) -> None:
-        self._address, self._module = address, module
+    def __init__(self, address: str, module: str, note: Callable[[str], None]) -> None:
+        self._address, self._module, self._note = address, module, note
+        self._watchers: dict[str, asyncio.Task[None]] = {}
 
     async def __aenter__(self) -> DaskWorkers:
         """Connect to the scheduler.
@@ -62,10 +68,13 @@ class DaskWorkers:
             await self._client
         except (OSError, TimeoutError) as error:
             await self._client.close()
-            raise UnreachableError(f"no response from the scheduler {self._address}: {error}") from error
+            advice = "check its address and the certificates"
+            raise UnreachableError(f"no response from the scheduler {self._address}: {advice}") from error
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        for watcher in self._watchers.values():
+            watcher.cancel()
         await self._client.close()
 
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
@@ -74,23 +83,23 @@ class DaskWorkers:
         The time limit starts when the worker begins the task. If ``zone`` is given, only workers that have a Dask
         resource with that name are eligible. The result is empty if the worker returns too much, or anything but text.
         """
+        if zone not in self._watchers:  # the tasks of a zone share one wait
+            self._watchers[zone] = asyncio.create_task(self._wait_until_no_worker(zone))
+        if (no_worker := self._watchers[zone]).done():
+            raise TaskLostError(no_worker_message(zone))
         resources = {zone: 1} if zone else None
         future = self._client.submit(_do_here, self._module, f"{limit_s} {task}", pure=False, resources=resources)
-        result, no_worker = (
-            asyncio.ensure_future(future.result()),
-            asyncio.create_task(self._wait_until_no_worker(zone)),
-        )
+        result = asyncio.ensure_future(future.result())
         try:
             await asyncio.wait((result, no_worker), return_when=asyncio.FIRST_COMPLETED)
             if not result.done():
-                raise TaskLostError(f"no Dask worker has the resource {zone}" if zone else "there is no Dask worker")
+                raise TaskLostError(no_worker_message(zone))
             if result.cancelled():
                 raise TaskLostError("the Dask scheduler has stopped")
             if result.exception():
                 raise TaskLostError("no Dask worker completed the task: see the workers' logs")
         finally:
             result.cancel()
-            no_worker.cancel()
         text = result.result()
         return (
             text if isinstance(text, str) and len(text) <= MAX_RESULT_BYTES else ""
@@ -99,14 +108,20 @@ class DaskWorkers:
     async def _wait_until_no_worker(self, zone: str) -> None:
         """Return once the zone has had no worker for a while. Dask itself would wait for a worker forever."""
         failed_checks = 0
-        while failed_checks < 2:
-            await asyncio.sleep(DASK_WORKER_WAIT_S / 2)
-            try:
-                scheduler_info = await self._client.scheduler.identity(n_workers=-1)
-            except OSError:  # the scheduler is unreachable, which counts as having no workers
-                scheduler_info = {"workers": {}}
-            is_served = any(not zone or zone in worker["resources"] for worker in scheduler_info["workers"].values())
-            failed_checks = 0 if is_served else failed_checks + 1
+        while True:
+            failed_checks = 0 if await self._has_worker(zone) else failed_checks + 1
+            if failed_checks == 1:
+                self._note(f"{no_worker_message(zone)}: waiting up to {format_duration(DASK_WORKER_WAIT_S)} for one")
+            if failed_checks > _CHECKS_PER_WAIT:
+                return
+            await asyncio.sleep(DASK_WORKER_WAIT_S / _CHECKS_PER_WAIT)
+
+    async def _has_worker(self, zone: str) -> bool:
+        try:
+            scheduler_info = await self._client.scheduler.identity(n_workers=-1)
+        except OSError:  # the scheduler is unreachable, which counts as having no workers
+            return False
+        return any(not zone or zone in worker["resources"] for worker in scheduler_info["workers"].values())
 
 
 def _tls_settings(address: str) -> distributed.Security:
@@ -116,7 +131,8 @@ def _tls_settings(address: str) -> distributed.Security:
         if security.get_connection_args("client").get("ssl_context"):
             return security
     except OSError as error:
-        raise UsageError(f"cannot use Dask's certificates for {address}: {error.strerror}") from error
+        reason = reason_for(error, "they are invalid")
+        raise UsageError(f"cannot use Dask's certificates for {address}: {reason}") from error
     variables = ", ".join(
         f"DASK_DISTRIBUTED__COMM__TLS__{suffix}" for suffix in ("CA_FILE", "CLIENT__CERT", "CLIENT__KEY")
     )

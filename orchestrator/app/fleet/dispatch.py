@@ -23,6 +23,7 @@ from orchestrator.core.report.fleet import (
     FleetAction,
     FleetResult,
     junit_xml,
+    lacked_worker,
     sort_worst_last,
 )
 from orchestrator.core.text import format_duration, join_names, pluralize
@@ -55,7 +56,7 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
     executor: AbstractAsyncContextManager[Executor]
     if request.scheduler:
         tasks = build_tasks(request.action, request.clusters, request.etcd, request.file.parent)
-        executor, jobs = dask_executor(request.scheduler), request.jobs or len(tasks)
+        executor, jobs = dask_executor(request.scheduler, session.reporter), request.jobs or len(tasks)
     else:
         local = {"identity": str(request.identity or ""), "host_timeout": session.host_timeout}
         tasks = build_tasks(request.action, request.clusters, request.etcd)
@@ -113,7 +114,7 @@ def build_tasks(
     )
 
 
-def dask_executor(address: str) -> DaskWorkers:
+def dask_executor(address: str, reporter: Reporter) -> DaskWorkers:
     """Return an executor that runs tasks on the workers of the Dask scheduler at ``address``. Raises UsageError."""
     scheme, _, endpoint = address.rpartition("://")
     if scheme != "tls":
@@ -130,7 +131,7 @@ def dask_executor(address: str) -> DaskWorkers:
             f"--scheduler needs a library that is not installed: {error.name}; without pipx: pip install distributed",
             suggest_external("pipx", "inject", "etcd-orchestrator", "distributed"),
         ) from error
-    return DaskWorkers(address, "orchestrator.app.fleet.worker")
+    return DaskWorkers(address, "orchestrator.app.fleet.worker", reporter.note)
 
 
 async def run_tasks(
@@ -151,7 +152,8 @@ async def run_tasks(
         async with slots:
             result = await dispatch_task(executor, task, limit_s)
         done += 1
-        reporter.note(f"{done}/{len(tasks)} {result.cluster}: {result.verdict}")
+        if not lacked_worker(result):
+            reporter.note(f"{done}/{len(tasks)} {result.cluster}: {result.verdict}")
         return result
 
     async with executor_context as executor, asyncio.TaskGroup() as group:
@@ -197,6 +199,8 @@ def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     failures = [result for result in results if result.verdict is not ClusterVerdict.GOOD]
     if not failures:
         return None
+    if all(map(lacked_worker, results)):
+        return OrchestratorError("no cluster was examined: start a Dask worker, or omit --scheduler", suggest_retry())
     worst = max(failures, key=lambda result: result.exit_code)
     next_step = suggest_external(*shlex.split(worst.next)) if worst.next else None
     names = join_names([result.cluster for result in failures])

@@ -82,3 +82,13 @@ def test_zone_chooses_the_worker(fleet: Path, tmp_path: Path) -> None:
         command = argv("verify", directory / "zoned.yml", "--scheduler", scheduler.address, "--shard", "0/6")
         result = subprocess.run(command, env=scheduler.environment, capture_output=True, text=True, check=False)
     assert "10 clusters: 10 good" in result.stdout, result.stderr
+
+
+@pytest.mark.full
+def test_missing_worker_is_awaited_and_reported_once(fleet: Path, tmp_path: Path) -> None:
+    with dask_workers(tmp_path, fleet.parent, (), environment(tmp_path / "home")) as scheduler:
+        command = argv("verify", fleet, "--scheduler", scheduler.address, "--jobs", "2")
+        result = subprocess.run(command, env=scheduler.environment, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stdout.count("there is no Dask worker")) == (1, 1), result.stderr
+    assert result.stderr.count("waiting up to 1m") == 1
+    assert f"/{CLUSTERS}" not in result.stderr
