@@ -116,12 +116,16 @@ class Remote(Protocol):
         ...
 
     async def run_actions(
-        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
+        self,
+        attempt: str,
+        actions: Sequence[tuple[str, Command]],
+        query: Command | None = None,
+        on_done: Callable[[int], None] | None = None,
     ) -> tuple[ActionOutcome, ...]:
         """Run several actions in order, each as in `run_action`. ``actions`` holds pairs of step name and command.
 
         Return the outcomes up to and including the first failure. If all actions succeed, ``query`` runs next, and the
-        last outcome carries its output.
+        last outcome carries its output. Meanwhile, ``on_done`` may be told how many actions have succeeded.
         """
         ...
 

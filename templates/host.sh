@@ -174,14 +174,22 @@ wait_for_action() { # Sets `outcome` for the action in `dir`. Waits for `tenths_
             break
         fi
         [ "$tenths_left" -gt 0 ] || break
-        # The wrapper holds the lock until its last action has ended, so this wakes up at that moment.
-        if flock -s -w 1 9 2>/dev/null 9<"$state/lock"; then
+        if wait_a_second; then
             tenths_left=$((tenths_left - 1))
         else
             tenths_left=$((tenths_left - 10))
         fi
         [ -s "$dir/exit" ] || sleep 0.03 # The wrapper may not have taken the lock yet.
     done
+}
+
+# Succeeds as soon as there may be a result in `dir`. The wrapper holds the lock until its last action has ended, so this
+# wakes up at that moment. The end of an earlier action is only displayed, and may be noticed a little later.
+wait_a_second() {
+    for _ in 1 2 3 4; do
+        if flock -s -w 0.25 9 2>/dev/null 9<"$state/lock" || [ -s "$dir/exit" ]; then return 0; fi
+    done
+    return 1
 }
 
 # An upload calls `part`, `receive` and `finish`, or only `store`. One attempt may try an upload several times, and each

@@ -35,7 +35,9 @@ class ActionRunner:
     hooks: HookRunner
     transfers: TransferManager | None
 
-    async def run_batch(self, steps: Sequence[Step], query: Query | None) -> Sequence[ActionOutcome]:
+    async def run_batch(
+        self, steps: Sequence[Step], query: Query | None, on_done: Callable[[int], None]
+    ) -> Sequence[ActionOutcome]:
         """Run consecutive steps of one host in a single remote call.
 
         Return the outcomes up to and including the first failure. If all steps succeed, ``query`` runs in the same
@@ -46,7 +48,7 @@ class ActionRunner:
             return (await self.run_action(steps[0]),)
         actions = tuple((step.name, self.command(step)) for step in steps)
         command = self.plan.command(query.call) if query else None
-        return await self.remotes[steps[0].host].run_actions(self.attempt, actions, command)
+        return await self.remotes[steps[0].host].run_actions(self.attempt, actions, command, on_done)
 
     async def run_action(self, step: Step) -> ActionOutcome:
         """Perform one step's action and return its outcome.

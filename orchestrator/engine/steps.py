@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice, pairwise, takewhile
 
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import (
@@ -84,22 +85,43 @@ class StepRunner:
         confirmed = is_confirmed(first, history, self.actions.hooks.confirmation_flags)
         if result := await self._check_before_action(first, history, confirmed=confirmed):
             return [result]
-        for step in steps:
-            self._start(step)
+        self._submit(steps)
         if confirmed:
-            outcomes: Sequence[ActionOutcome] = [await self.actions.hooks.confirm(first)]
-        else:
-            query = trailing_query(steps[-1], phase)
-            outcomes = await self.actions.run_batch(steps, query)
-            self.prober.remember_output(query, outcomes[-1].query_output)
-        return [await self._check_outcome(step, outcome) for step, outcome in zip(steps, outcomes, strict=False)]
+            return [await self._check_outcome(first, await self.actions.hooks.confirm(first))]
+        return await self._run_batch(steps, phase)
+
+    async def _run_batch(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
+        """Send the steps in one call, and report each when the host reaches it."""
+        results: list[StepResult] = []
+
+        def advance(done_count: int) -> None:
+            for step, following in islice(pairwise(steps), len(results), done_count):
+                self._record_progress(step, ActionState.ENDED, 0)
+                results.append(self._finish(StepResult(step, ok=True), "done"))
+                self._start(following)
+
+        query = trailing_query(steps[-1], phase)
+        outcomes = await self.actions.run_batch(steps, query, advance)
+        self.prober.remember_output(query, outcomes[-1].query_output)
+        succeeded = list(takewhile(lambda outcome: outcome.result is ActionResult.DONE, outcomes[:-1]))
+        for step, outcome in zip(steps, succeeded, strict=False):
+            self._report_hook_output(step, outcome)
+        advance(len(succeeded))
+        return [*results, await self._check_outcome(steps[len(results)], outcomes[len(succeeded)])]
+
+    def _submit(self, steps: Sequence[Step]) -> None:
+        """Count all steps as running: the host goes through them even if the laptop hears no more."""
+        for step in steps:
+            self._record_progress(step, ActionState.RUNNING)
+        self._start(steps[0])
+        for step in steps[1:]:
+            self.log("step-queued", step=step.id, attempt=self.actions.attempt)
+        if self.result.stopped_at_s is None and any(map(starts_outage, steps)):
+            self.result.stopped_at_s = self.clock.monotonic()
 
     def _start(self, step: Step) -> None:
-        self._record_progress(step, ActionState.RUNNING)
         self.log("step-started", step=step.id, attempt=self.actions.attempt)
         self.actions.reporter.step(step.host, step.id, "acting", step.title)
-        if self.result.stopped_at_s is None and starts_outage(step):
-            self.result.stopped_at_s = self.clock.monotonic()
 
     async def _check_outcome(self, step: Step, outcome: ActionOutcome) -> StepResult:
         """Return the result of a step whose action has run. If the plan says so, first wait for the action's effect."""
@@ -149,7 +171,9 @@ class StepRunner:
             )
             if outcome.result is not ActionResult.DONE:
                 for line in outcome.log.splitlines()[-MAX_HOOK_LINES:]:
-                    self.actions.reporter.note(f"{step.name} {step.host}: {line}")
+                    self.actions.reporter.note(
+                        f"hook on {step.host if isinstance(step.act, Hook) else 'this laptop'}: {line}"
+                    )
 
     def _record_progress(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
         record = ActionRecord(step.name, attempt_number(self.actions.attempt), state, exit_code)

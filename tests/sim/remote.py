@@ -72,7 +72,7 @@ class SimRemote:
         return (await self.run_actions(attempt, ((step, command),)))[0]
 
     async def run_actions(
-        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
+        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None, on_done=None
     ) -> tuple[ActionOutcome, ...]:
         """Run a batch of actions and an optional probe.
 
@@ -100,7 +100,7 @@ class SimRemote:
             forged := await self._world.byzantine.action_outcomes(self.name, [command for _, command in actions])
         ):
             return forged
-        outcomes = await self._start_and_join(batch)
+        outcomes = await self._start_and_join(batch, on_done)
         if query and len(outcomes) == len(actions) and outcomes[-1].result is ActionResult.DONE:
             output = await self._probe(query)
             if output.failure:
@@ -112,7 +112,7 @@ class SimRemote:
             await self._link.receive_response("act", fault)
         return outcomes
 
-    async def _start_and_join(self, batch: Sequence[SubmittedAction]) -> tuple[ActionOutcome, ...]:
+    async def _start_and_join(self, batch: Sequence[SubmittedAction], on_done=None) -> tuple[ActionOutcome, ...]:
         """Start the actions and wait for them. Resubmit them while an outcome is missing, which is harmless."""
         deadline_s = now_s() + sum(action.command.timeout_s for action in batch) + GRACE_S
         while now_s() < deadline_s:
@@ -124,6 +124,8 @@ class SimRemote:
                 outcomes.append(outcome)
                 if outcome.result is not ActionResult.DONE or len(outcomes) == len(batch):
                     return tuple(outcomes)
+                if on_done:
+                    on_done(len(outcomes))
         detail = f"{batch[0].call.step} did not end within {GRACE_S:g} s after its time limit"
         return (ActionOutcome(ActionResult.LOST, detail=detail),)
 

@@ -5,6 +5,7 @@ A plan consists of phases. In each phase the hosts run steps, and then a final c
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -53,6 +54,7 @@ class HostStatusLine:
 
     Attributes:
         since_s: When the step started, on the monotonic clock.
+        title: What the step does, in the operator's words. It is empty if the step did not have to start.
         state: One of the states at the top of this module, or empty before the host's first step.
         detail: A remark on the state, such as the reason for a failure.
         took_s: How long the step took, or None if it has not finished.
@@ -64,6 +66,7 @@ class HostStatusLine:
     step: str = ""
     state: str = ""
     detail: str = ""
+    title: str = ""
     took_s: float | None = None
     transfer: TransferMeter | None = None
 
@@ -71,6 +74,12 @@ class HostStatusLine:
     def in_progress(self) -> bool:
         """Whether the step is running or waiting."""
         return self.state in (ACTING, WAITING)
+
+    def describe_end(self, *, names_step: bool) -> str:
+        """Say how the step ended, and how long it took."""
+        state = "already done" if self.state == ALREADY_DONE else f"{self.state} ({format_duration(self.took_s or 0)})"
+        parts = (f"{self.host} {self.step} {state}",) if names_step else (f"{self.host} {state}", self.title)
+        return ": ".join(filter(None, (*parts, self.detail)))
 
     def elapsed_s(self, now_s: float) -> float:
         """Return the seconds since the step started, or the step's duration if it has finished."""
@@ -133,6 +142,10 @@ class ProgressBoard:
         if line is None or line.step != name:
             line = self.lines[host] = HostStatusLine(host, now_s, name)
         line.state, line.detail = state, printable(detail)
+        if state == ACTING:
+            line.title = line.detail
+        if state != WAITING:
+            logging.getLogger(__name__).debug("%s: step %s %s", host, name, state)
         if not line.in_progress:
             line.took_s, line.transfer = now_s - line.since_s, None
         return line

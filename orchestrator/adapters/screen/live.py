@@ -77,11 +77,9 @@ class LiveReporter:
         With ``verbose``, print a permanent line for every finished step.
         """
         line = self._board.record_step(host, step, state, detail)
-        if state == FAILED:
-            took = format_duration(line.took_s or 0)
-            self._print(Text(f"{host} {line.step} failed ({took}): {line.detail}", style=_STYLES[FAILED]))
-        elif self._verbose and not line.in_progress:
-            self._print(Text(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", style="dim"))
+        if state == FAILED or (self._verbose and not line.in_progress):
+            style = _STYLES[FAILED] if state == FAILED else "dim"
+            self._print(Text(line.describe_end(names_step=bool(self._verbose)), style=style))
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Show how much of a file the host has received."""
@@ -106,9 +104,8 @@ class LiveReporter:
         board, now_s = self._board, self._clock.monotonic()
         lines = tuple(board.lines.values())
         shown = lines if len(lines) <= MAX_HOSTS_IN_FULL_VIEW else _most_relevant(lines)[:SHORT_VIEW_LINES]
-        table = Table.grid(padding=(0, 2))
+        table = Table.grid(padding=(0, 2), expand=True)
         table.width = self._console.width - len("^C")  # an echoed ^C after a full line would shift the display
-        table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, ratio=1, overflow="ellipsis")
         table.add_column(no_wrap=True, justify="right")
@@ -116,9 +113,10 @@ class LiveReporter:
         for line in shown:
             reason = "" if line.in_progress else barrier_reasons.pop(line.host, "")
             elapsed = format_duration(line.elapsed_s(now_s)) if line.state else ""
-            table.add_row(line.host, line.step, _status_text(line, reason, now_s), elapsed)
+            step = f"{line.step}  " if self._verbose and line.step else ""
+            table.add_row(line.host, Text.assemble(step, _status_text(line, reason, now_s)), elapsed)
         for host, reason in list(barrier_reasons.items())[:SHORT_VIEW_LINES]:
-            table.add_row(host, "", Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
+            table.add_row(host, Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
         return Group(self._heading(now_s), table, *_hidden_hosts_summary(lines, shown))
 
     def _heading(self, now_s: float) -> Text:
@@ -166,7 +164,7 @@ def _status_text(line: HostStatusLine, barrier_reason: str, now_s: float) -> Tex
         return Text(f"waiting: {barrier_reason}", style=_STYLES[WAITING])
     if line.transfer:
         return Text(line.transfer.describe(now_s), style=_STYLES[ACTING])
-    text = line.detail if line.state == ACTING and line.detail else line.state
+    text = {ACTING: line.title or "running", ALREADY_DONE: "already done"}.get(line.state, line.state)
     if line.state in (WAITING, FAILED) and line.detail:
         text = f"{line.state}: {line.detail}"
     return Text(text, style=_STYLES.get(line.state, ""))

@@ -10,7 +10,7 @@ from typing import TextIO
 
 from orchestrator.adapters.screen.board import (
     ACTING,
-    ALREADY_DONE,
+    FAILED,
     WAITING,
     HostStatusLine,
     ProgressBoard,
@@ -24,8 +24,6 @@ HEARTBEAT_S = 30.0
 """After this long without output, a heartbeat line shows what is still in progress."""
 BEAT_S = 1.0
 """How often the heartbeat thread checks whether a heartbeat line is due."""
-REASON_INTERVAL_S = 10.0
-"""The minimum time between two lines that say why the same host is waiting."""
 PROGRESS_INTERVAL_S = 10.0
 """The progress of a transfer is printed at this interval."""
 PROGRESS_STEP_PERCENT = 10
@@ -35,11 +33,10 @@ MIN_PROGRESS_INTERVAL_S = 2.0
 
 
 class PlainReporter:
-    """A ``ports.Reporter`` that prints lines of the form `HH:MM:SSZ host step state (12s)`.
+    """A ``ports.Reporter`` that prints a line for each phase and each failure.
 
     Use it as a context manager, which starts a thread that prints a heartbeat line if there has been no output for a
-    while. The reason why a host is waiting is printed whenever the reason changes. Unless ``verbose`` is set, this
-    happens at most every 10 s per host.
+    while. With ``verbose``, it also prints each step, each transfer, and each new reason why a host is waiting.
     """
 
     def __init__(
@@ -49,7 +46,7 @@ class PlainReporter:
         self._clock = clock
         self._verbose = verbose
         self._board = ProgressBoard(clock, phases)
-        self._printed_reasons: dict[str, tuple[str, float]] = {}
+        self._printed_reasons: dict[str, str] = {}
         self._printed_progress: dict[str, tuple[int, float]] = {}
         self._last_print_s = clock.monotonic()
         self._stopped = threading.Event()
@@ -84,23 +81,23 @@ class PlainReporter:
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
         """Print the new state of a step on a host."""
         line = self._board.record_step(host, step, state, detail)
+        if not self._verbose and state != FAILED:
+            return
         if state == WAITING:
             self._print_reason(host, line.step, line.detail)
         elif state == ACTING:
             self._printed_progress.pop(host, None)
             self._print(_with_detail(f"{host} {line.step} {state}", line.detail))
-        elif state == ALREADY_DONE:
-            self._print(f"{host} {line.step} already done")
         else:
-            self._print(_with_detail(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", line.detail))
+            self._print(line.describe_end(names_step=bool(self._verbose)))
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Print the progress of a transfer, if enough has changed since the last progress line."""
         transfer = self._board.record_transfer(host, done_bytes, total_bytes)
         now_s = self._clock.monotonic()
-        if self._should_print_progress(host, transfer, now_s):
+        if (self._verbose or not self._board.phase_name) and self._should_print_progress(host, transfer, now_s):
             self._printed_progress[host] = (transfer.percent, now_s)
-            self._print(_with_host_and_step(self._board.lines[host], transfer.describe(now_s)))
+            self._print(f"{self._subject(self._board.lines[host])} {transfer.describe(now_s)}")
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
         """Print why each host has not yet passed the barrier, the check that ends the phase."""
@@ -120,7 +117,7 @@ class PlainReporter:
             return
         lines = [line for line in tuple(self._board.lines.values()) if line.in_progress]
         lines.sort(key=lambda line: line.since_s)
-        for text in truncate_list([_heartbeat_text(line, now_s) for line in lines]):
+        for text in truncate_list([f"{self._subject(line)} {_heartbeat_text(line, now_s)}" for line in lines]):
             self._print(text)
         if self._board.phase_name and not lines:
             reasons = "; ".join(f"{host}: {reason}" for host, reason in self._board.barrier_reasons.items())
@@ -140,11 +137,12 @@ class PlainReporter:
         )
 
     def _print_reason(self, host: str, step: str, reason: str) -> None:
-        now_s = self._clock.monotonic()
-        last_reason, printed_at_s = self._printed_reasons.get(host, ("", -REASON_INTERVAL_S))
-        if reason != last_reason and (self._verbose or now_s - printed_at_s >= REASON_INTERVAL_S):
-            self._printed_reasons[host] = (reason, now_s)
+        if self._verbose and reason != self._printed_reasons.get(host):
+            self._printed_reasons[host] = reason
             self._print(f"{host} {step} waiting: {reason}")
+
+    def _subject(self, line: HostStatusLine) -> str:
+        return f"{line.host} {line.step}" if self._verbose and line.step else line.host
 
     def _print(self, text: str) -> None:
         self._last_print_s = self._clock.monotonic()
@@ -156,11 +154,7 @@ class PlainReporter:
 
 def _heartbeat_text(line: HostStatusLine, now_s: float) -> str:
     status = line.transfer.describe(now_s) if line.transfer else _with_detail(line.state, line.detail)
-    return _with_host_and_step(line, f"still {status} ({format_duration(line.elapsed_s(now_s))})")
-
-
-def _with_host_and_step(line: HostStatusLine, text: str) -> str:
-    return " ".join(word for word in (line.host, line.step, text) if word)
+    return f"still {status} ({format_duration(line.elapsed_s(now_s))})"
 
 
 def _with_detail(text: str, detail: str) -> str:

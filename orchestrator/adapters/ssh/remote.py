@@ -7,7 +7,7 @@ import contextlib
 import logging
 import math
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import replace
 
 import asyncssh
@@ -22,7 +22,7 @@ from orchestrator.adapters.ssh.connection import SshError
 from orchestrator.adapters.ssh.push import Pusher, PushTarget
 from orchestrator.adapters.ssh.relay import RelayHost
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import CHUNK_BYTES, wait_and_read_stderr
+from orchestrator.adapters.ssh.streams import CHUNK_BYTES, Watcher, wait_and_read_stderr
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import (
     MAX_OUTPUT_BYTES,
@@ -33,10 +33,11 @@ from orchestrator.core.model.outcome import (
     Output,
     SettleResult,
 )
-from orchestrator.core.runs.markers import fenced_message, parse_action_output, parse_settle
+from orchestrator.core.runs.markers import count_succeeded, fenced_message, parse_action_output, parse_settle
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from orchestrator.core.timeouts import ACTION_GRACE_S, SLACK_S
 from orchestrator.ports import HostReadError, Progress, PushSource
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
@@ -98,7 +99,11 @@ class SshRemote:
         return (await self.run_actions(attempt, ((step, command),)))[0]
 
     async def run_actions(
-        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
+        self,
+        attempt: str,
+        actions: Sequence[tuple[str, Command]],
+        query: Command | None = None,
+        on_done: Callable[[int], None] | None = None,
     ) -> tuple[ActionOutcome, ...]:
         """Run the actions in order until one fails, and return the outcomes up to and including the failure.
 
@@ -110,8 +115,9 @@ class SshRemote:
         for step, command in actions:
             values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), action_script(command)]
         deadline_s = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + ACTION_GRACE_S
+        watcher = (lambda output: on_done(count_succeeded(output))) if on_done else None
         while time.monotonic() < deadline_s:
-            if outcomes := await self._start_or_reattach(values, query):
+            if outcomes := await self._start_or_reattach(values, query, watcher):
                 for (step, _), outcome in zip(actions, outcomes, strict=False):
                     log.debug("%s: step %s: %s, exit %s", self.name, step, outcome.result, outcome.exit_code)
                 return outcomes
@@ -119,7 +125,9 @@ class SshRemote:
         detail = f"{self.name}: {steps} did not end within {ACTION_GRACE_S:g} s after its time limit"
         return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
-    async def _start_or_reattach(self, values: Sequence[object], query: Command | None) -> tuple[ActionOutcome, ...]:
+    async def _start_or_reattach(
+        self, values: Sequence[object], query: Command | None, watcher: Watcher | None
+    ) -> tuple[ActionOutcome, ...]:
         """Start the actions or reattach to them, and wait for up to ``Timeouts.join_s``.
 
         ``values`` are the arguments for the shell function `act`. Return the actions' outcomes, or an empty tuple if
@@ -132,15 +140,16 @@ class SshRemote:
         after = query_after_actions(query) if query else ""
         try:
             output = await self._shell.call_function(
-                self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after
+                self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after, watcher=watcher
             )
             outcomes = parse_action_output(output)
         except SshError as error:
             if query:  # perhaps only the query failed, so retry without it; the caller can run the query separately
-                return await self._start_or_reattach(values, None)
+                return await self._start_or_reattach(values, None, watcher)
             return (ActionOutcome(ActionResult.LOST, detail=error.detail),)
         except ValueError as error:
-            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name}: {error}: {_stderr_text(output)}"),)
+            reason = reason_for(error, "invalid response")
+            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name}: {reason}: {_stderr_text(output)}"),)
         if outcomes and outcomes[-1].result is ActionResult.FAILED and outcomes[-1].exit_code is None:
             stderr = _stderr_text(output)
             return (*outcomes[:-1], replace(outcomes[-1], log=stderr, detail=f"{outcomes[-1].detail}: {stderr}"))
@@ -183,7 +192,7 @@ class SshRemote:
                 stderr = await self._shell.with_stall_timeout(wait_and_read_stderr(process))
                 exit_code = self._shell.exit_code(process)
         except (SshError, asyncssh.Error, OSError) as error:
-            raise HostReadError(f"{self.name}: cannot read {path}: {error}") from error
+            raise HostReadError(f"{self.name}: cannot read {path}: {reason_for(error, CONNECTION_LOST)}") from error
         if exit_code:
             raise HostReadError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
 
@@ -203,7 +212,8 @@ class SshRemote:
         except SshError as error:
             return SettleResult(failure=error.failure, detail=error.detail)
         except ValueError as error:
-            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name}: {error}: {_stderr_text(output)}")
+            reason = reason_for(error, "invalid response")
+            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name}: {reason}: {_stderr_text(output)}")
         self._fenced_by = settled.fenced_by
         if settled.ok:
             self._shell.keep_shells_ready()

@@ -31,6 +31,7 @@ from orchestrator.adapters.ssh.streams import (
     CHUNK_BYTES,
     MAX_DIAGNOSTIC_BYTES,
     OutputTooLongError,
+    Watcher,
     read_split_at_marker,
     wait_and_read_stderr,
 )
@@ -38,6 +39,7 @@ from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.timeouts import BECOME_ROOT_S
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
+from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 MAX_CHANNELS = 8
 """The limit on concurrent commands on one host. By default sshd allows ten sessions (sshd_config(5), MaxSessions)."""
@@ -219,7 +221,14 @@ class Shell:
         return process
 
     async def run_once(
-        self, argv: Sequence[str], stdin: bytes, *, as_root: bool, timeout_s: float, file_bytes: int
+        self,
+        argv: Sequence[str],
+        stdin: bytes,
+        *,
+        as_root: bool,
+        timeout_s: float,
+        file_bytes: int,
+        watcher: Watcher | None = None,
     ) -> Output:
         """Run a command once and return its output.
 
@@ -235,7 +244,7 @@ class Shell:
                 with _convert_connection_errors(self.connection):
                     async with asyncio.timeout(timeout_s):
                         write_and_close_stdin(process, command_with_start_marker(argv, stdin))
-                        return await self._read_output(process, file_bytes, start_timeout_s, as_root=as_root)
+                        return await self._read_output(process, file_bytes, start_timeout_s, watcher, as_root=as_root)
             except TimeoutError as error:
                 reason = f"{shlex.join(argv[:6])} took longer than {timeout_s:g} s"
                 raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
@@ -243,7 +252,13 @@ class Shell:
                 process.close()
 
     async def _read_output(
-        self, process: Process, file_bytes: int, start_timeout_s: float | None, *, as_root: bool
+        self,
+        process: Process,
+        file_bytes: int,
+        start_timeout_s: float | None,
+        watcher: Watcher | None,
+        *,
+        as_root: bool,
     ) -> Output:
         """Read a command's whole output. The first bytes must arrive within ``start_timeout_s``.
 
@@ -252,7 +267,7 @@ class Shell:
         failed to start only if the marker is missing.
         """
         streams = (
-            read_split_at_marker(process.stdout, file_bytes or MAX_OUTPUT_BYTES),
+            read_split_at_marker(process.stdout, file_bytes or MAX_OUTPUT_BYTES, watcher=watcher),
             self._read_stderr(process, start_timeout_s),
         )
         (login_output, stdout), (warnings, stderr) = await asyncio.gather(*streams)
@@ -300,11 +315,14 @@ class Shell:
         as_root: bool = True,
         timeout_s: float,
         file_bytes: int = 0,
+        watcher: Watcher | None = None,
     ) -> Output:
         """Run a command like ``run_once``, and repeat it over a new connection if the connection breaks."""
         for _ in range(_MAX_TRIES):
             try:
-                return await self.run_once(argv, stdin, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes)
+                return await self.run_once(
+                    argv, stdin, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes, watcher=watcher
+                )
             except SshError as error:
                 if not is_worth_retrying(error):
                     raise
@@ -312,7 +330,13 @@ class Shell:
         raise self.unreachable_error(f"the connection broke {_MAX_TRIES} times")
 
     async def call_function(
-        self, functions: str, name: str, *values: object, timeout_s: float, after: str = ""
+        self,
+        functions: str,
+        name: str,
+        *values: object,
+        timeout_s: float,
+        after: str = "",
+        watcher: Watcher | None = None,
     ) -> Output:
         """Call the shell function ``name`` as root, and then run the shell code ``after``.
 
@@ -323,7 +347,7 @@ class Shell:
         text = wrap_script(f"{functions}\n{format_function_call(name, *values)}\n{after}")
         for _ in range(_MAX_TRIES):
             try:
-                return await self.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=timeout_s)
+                return await self.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=timeout_s, watcher=watcher)
             except SshError as error:
                 if error.failure is not Failure.TIMEOUT:
                     raise
@@ -390,5 +414,5 @@ def _convert_connection_errors(connection: Connection) -> Iterator[None]:
     except OutputTooLongError as error:
         raise SshError(Failure.TOO_LONG, f"{connection.endpoint.name}: {error}") from error
     except (asyncssh.Error, OSError) as error:
-        reason = str(error) or type(error).__name__
+        reason = reason_for(error, CONNECTION_LOST)
         raise SshError(Failure.UNREACHABLE, f"{connection.endpoint.name}: {reason}") from error

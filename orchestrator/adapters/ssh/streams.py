@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 import asyncssh
 
@@ -12,6 +12,8 @@ from orchestrator.adapters.ssh.command_text import START_MARKER
 from orchestrator.adapters.ssh.sessions import Process
 
 Reader = asyncssh.SSHReader[bytes]
+Watcher = Callable[[bytes], None]
+"""Receives all output so far whenever more arrives, up to about ``CHUNK_BYTES``."""
 
 CHUNK_BYTES = 256 << 10
 """How much to read from a stream at a time."""
@@ -29,18 +31,25 @@ class OutputTooLongError(OSError):
         super().__init__(f"its output has more than {max_bytes >> 20} MiB")
 
 
-async def read_to_end(stream: Reader, max_bytes: int, already_read: bytes = b"") -> bytes:
+async def read_to_end(
+    stream: Reader, max_bytes: int, already_read: bytes = b"", watcher: Watcher | None = None
+) -> bytes:
     """Read a stream to its end, and return its data appended to ``already_read``. Raises OutputTooLongError."""
     buffer = io.BytesIO()  # `getvalue` returns the content without copying it
     buffer.write(already_read)
-    while chunk := await stream.read(CHUNK_BYTES):
+    while True:
+        if watcher and buffer.tell() <= CHUNK_BYTES:
+            watcher(buffer.getvalue())
+        if not (chunk := await stream.read(CHUNK_BYTES)):
+            return buffer.getvalue()
         if buffer.tell() + len(chunk) > max_bytes:
             raise OutputTooLongError(max_bytes)
         buffer.write(chunk)
-    return buffer.getvalue()
 
 
-async def read_split_at_marker(stream: Reader, max_bytes: int, already_read: bytes = b"") -> tuple[bytes, bytes | None]:
+async def read_split_at_marker(
+    stream: Reader, max_bytes: int, already_read: bytes = b"", watcher: Watcher | None = None
+) -> tuple[bytes, bytes | None]:
     """Read a stream to its end, and return the data before the start marker and the data after it.
 
     The start marker is the fixed line that every command prints first, so the data before it comes from login scripts
@@ -53,7 +62,7 @@ async def read_split_at_marker(stream: Reader, max_bytes: int, already_read: byt
             raise OutputTooLongError(MAX_DIAGNOSTIC_BYTES)
         already_read += chunk
     before, _, after = already_read.partition(START_MARKER.encode())
-    return before, await read_to_end(stream, max_bytes, after)
+    return before, await read_to_end(stream, max_bytes, after, watcher)
 
 
 async def read_lines_as_words(process: Process) -> AsyncIterator[list[str]]:

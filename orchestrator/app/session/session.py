@@ -28,6 +28,7 @@ class Session:
     Attributes:
         inventory_path: None if the operator has named none. The default file is then read if a host is needed.
         declared: The inventory, if it does not come from that file.
+        shows_steps: Whether a plan is shown with its steps.
         without: Hosts that are permanently lost. They must be in the inventory.
         gone: Lost etcd members that have no host in the inventory.
         late: Masters that a resumed restore skips for now.
@@ -44,6 +45,7 @@ class Session:
     host_timeout: str = ""
     quiet: bool = False
     verbose: int = 0
+    shows_steps: bool = False
     without: Collection[str] | None = None
     gone: Collection[str] | None = None
     late: Collection[str] | None = None
@@ -66,7 +68,7 @@ class Session:
         return cls(declared=cluster.inventory, reporter=cluster.reporter, connected=cluster)
 
     async def __aenter__(self) -> Session:
-        self.reporter = display = make_reporter(quiet=self.quiet)
+        self.reporter = display = make_reporter(quiet=self.quiet, verbose=self.verbose)
         self.cleanup.enter_context(display)
         return self
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Output, SettleResult
 from orchestrator.core.text import to_int
+from orchestrator.reasons import InvalidValueError
 
 QUERY_SEPARATOR = "looked\n"
 """The line that separates the results of actions from the output of a query in the same SSH call."""
@@ -84,14 +85,14 @@ def parse_settle(text: str) -> SettleResult:
             case ["act", step, attempt, state, code]:
                 records.append(_record(step, attempt, state, code))
             case ["act", *_]:
-                raise ValueError(f"invalid record of a step: {' '.join(words)}")
+                raise InvalidValueError(f"invalid record of a step: {' '.join(words)}")
             case ["settled"]:
                 return SettleResult(tuple(records))
             case ["fenced", newer]:
                 return SettleResult(fenced_by=newer)
             case ["busy", step]:
                 return SettleResult(busy_with=step)
-    raise ValueError("the host's response to settle is incomplete")
+    raise InvalidValueError("the host's response to settle is incomplete")
 
 
 def parse_action_records(text: str) -> tuple[ActionRecord, ...]:
@@ -126,6 +127,11 @@ def parse_action_output(output: Output) -> tuple[ActionOutcome, ...]:
     return outcomes
 
 
+def count_succeeded(output: bytes) -> int:
+    """Return how many actions have succeeded, from the beginning of the output of the shell function ``act``."""
+    return output.partition(f"\n{QUERY_SEPARATOR}".encode())[0].split(b"\n").count(b"ended 0")
+
+
 def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
     """Parse the output of the shell function ``act`` into the outcome of each action.
 
@@ -149,7 +155,7 @@ def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
             case ["refused"]:
                 outcomes.append(ActionOutcome(ActionResult.FAILED, detail="the host could not start it"))
     if not outcomes:
-        raise ValueError("the host's response has no state of the step")
+        raise InvalidValueError("the host's response has no state of the step")
     return tuple(outcomes)
 
 
@@ -170,7 +176,7 @@ def parse_upload_state(text: str) -> PartialUpload | ActionOutcome:
                 return ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer))
             case ["busy"]:
                 return ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")
-    raise ValueError("the host's response has no state of the push")
+    raise InvalidValueError("the host's response has no state of the push")
 
 
 def fenced_message(newer: str) -> str:
@@ -197,7 +203,7 @@ def _split_words(text: str) -> list[list[str]]:
 
 def _record(step: str, attempt: str, state: str, code: str) -> ActionRecord:
     if not _ATTEMPT.fullmatch(attempt):
-        raise ValueError(f"{attempt!r} is not an attempt")
+        raise InvalidValueError(f"{attempt!r} is not an attempt")
     return ActionRecord(step, attempt_number(attempt), ActionState(state), None if code == "-" else int(code))
 
 

@@ -142,7 +142,7 @@ def find_outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
         volumes = plan.phase(PhaseName.VOLUMES)
         if kind == "phase" and event.get("phase") == PhaseName.VOLUMES and volumes and volumes.steps:
             pause_began_s = at_s
-        if kind == "step-started" and began_s is None and _stops_services(str(event.get("step"))):
+        if kind in ("step-started", "step-queued") and began_s is None and _stops_services(str(event.get("step"))):
             began_s = at_s
         is_up = kind == "barrier" and event.get("phase") == last_phase and event.get("answer") == "yes"
         is_past = kind == "step-started" and step_phase(str(event.get("step"))) in later_phases

@@ -19,6 +19,7 @@ from tests.support.next_steps import all_commands, assert_next_steps
 PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
+_RUN_COMMANDS = ("restore", "apply", "resume", "abort", "rollback", "finish", "join", "put-back", "restart-workers")
 all_commands()  # load them now, and not while a benchmark times a command
 
 
@@ -123,16 +124,19 @@ class Laptop:
 
     def run(self, *arguments: str | Path) -> FinishedCommand:
         """Run a command to completion, without a terminal."""
-        with self.start(*arguments) as process:
+        with self.start(*arguments, logs_steps=False) as process:
             return process.end()
 
     @contextlib.contextmanager
-    def start(self, *arguments: str | Path) -> Iterator[Process]:
+    def start(self, *arguments: str | Path, logs_steps: bool = True) -> Iterator[Process]:
         """Start a command; kill it if it still runs at the end of the block."""
         self._commands += 1
         folder = self.home / "commands" / str(self._commands)
         folder.mkdir(parents=True)
         argv = [str(argument) for argument in arguments]
+        is_this_release = self.program == (str(PROGRAM),)
+        if logs_steps and is_this_release and argv[0] in _RUN_COMMANDS:
+            argv.append("-v")
         with (folder / "out").open("wb") as out, (folder / "err").open("wb") as err:
             popen = subprocess.Popen(
                 [*self.program, *argv],
@@ -143,7 +147,6 @@ class Laptop:
                 env=self.environment(),
                 start_new_session=True,
             )
-        is_this_release = self.program == (str(PROGRAM),)
         process = Process(" ".join(argv), popen, folder, typed=tuple(argv) if is_this_release else ())
         try:
             yield process

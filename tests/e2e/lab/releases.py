@@ -66,7 +66,7 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
     lab.exec("master-1", ["systemctl", "start", "orchestrator-wal-lab"])
     (snapshot,) = (work / "backups").glob("*.db")
     succeeds("plan", "--snapshot", snapshot, "--override", "quorum-healthy", "-o", work / "plan.json")
-    with laptop.start("apply", work / "plan.json", "--confirm", "lab") as process:
+    with laptop.start("apply", work / "plan.json", "--confirm", "lab", "-v") as process:
         process.until("commit.schedule acting")
         process.kill()
     run = json.loads((work / "plan.json").read_text())["run"]

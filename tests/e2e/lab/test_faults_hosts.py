@@ -219,7 +219,7 @@ def test_corrupted_snapshot_is_copied_again(scene: Scene) -> None:
     (run,) = truth.runs(scene.lab)
     flip = f"printf x | dd of={STATE}/{run}/snapshot.db bs=1 seek=40000 conv=notrunc 2>/dev/null"
     scene.lab.exec(VICTIM, ["sh", "-c", flip])
-    resumed = scene.resume()
+    resumed = scene.resume("-v")
     assert resumed.code == 0, resumed
     assert f"{VICTIM} commit.mend acting" in resumed.err
     scene.assert_restored()

@@ -285,6 +285,15 @@ async def test_probe_runs_only_after_successful_actions(remote: Remote, site: Si
     assert done.query_output == Output(0)
 
 
+async def test_end_of_an_action_is_reported_while_the_next_runs(remote: Remote, site: Site) -> None:
+    await remote.settle("run", FIRST, 5)
+    seen = site.directory / "seen"
+    waiting = script('until [ -e "$1.1" ]; do sleep 0.05; done; [ ! -e "$1.2" ]', str(seen))
+    actions = [("stop.a", script("echo ended 0")), ("stop.b", waiting)]
+    outcomes = await remote.run_actions(FIRST, actions, None, lambda count: seen.with_suffix(f".{count}").touch())
+    assert [outcome.result for outcome in outcomes] == [ActionResult.DONE] * 2
+
+
 async def test_batched_actions_survive_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"

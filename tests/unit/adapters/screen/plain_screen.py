@@ -36,4 +36,4 @@ class Screen:
 
 @pytest.fixture
 def screen(clock: ManualClock) -> Screen:
-    return Screen(clock)
+    return Screen(clock, verbose=1)

@@ -39,8 +39,8 @@ def test_one_line_per_host(reporter: LiveReporter, clock: ManualClock) -> None:
         reporter.step("master-2", "stage.push/master-2", "done")
         assert _screen(reporter) == [
             "phase 3/13 stage  4s of 4s  copy the snapshot to every master",
-            "master-1  stage.push  25% of 400.0 MiB, 25.0 MiB/s, 12s left                4s",
-            "master-2  stage.push  done                                                  4s",
+            "master-1  25% of 400.0 MiB, 25.0 MiB/s, 12s left                            4s",
+            "master-2  done                                                              4s",
             "master-3",
         ]
 
@@ -55,8 +55,8 @@ def test_barrier_shows_reasons(reporter: LiveReporter, clock: ManualClock) -> No
         reporter.waiting("stop", {"master-2": "port 2380 still listens"})
         assert _screen(reporter) == [
             "phase 5/13 stop  3s of 3s  all steps have ended; checking every host",
-            "master-1  down.unit.docker  done                                            0s",
-            "master-2  down.unit.docker  waiting: port 2380 still listens                0s",
+            "master-1  done                                                              0s",
+            "master-2  waiting: port 2380 still listens                                  0s",
         ]
         reporter.phase("api", "wait", ())
         reporter.waiting("api", {"master-3": "not ready"})
@@ -100,7 +100,7 @@ def test_only_plain_lines_remain_at_end(clock: ManualClock) -> None:
         "connecting to 5 hosts",
         "phase 1/13 claim done (2s)",
         "phase 9/13 volumes: policy `none`",
-        "master-1 volumes.pause failed (0s): nobody answered",
+        "master-1 failed (0s): nobody answered",
         "phase 9/13 volumes done (0s)",
     ]
 

@@ -77,18 +77,18 @@ def test_no_heartbeat_before_first_phase_or_during_prompt(screen: Screen) -> Non
     assert len(screen.tick(1)) == 1
 
 
-def test_reasons_are_printed_on_change_at_most_every_ten_seconds(screen: Screen) -> None:
-    reporter = screen.reporter
-    reporter.phase("start", "start", ("master-1",))
-    reporter.step("master-1", "start.services/master-1", "acting", "start")
-    screen.lines()
-    lines: list[str] = []
-    for second in range(25):
-        reporter.step("master-1", "start.services/master-1", "waiting", "no response" if second < 3 else "no quorum")
-        lines += screen.tick(1)
-    assert lines == [
-        "03:10:00Z master-1 start.services waiting: no response",
-        "03:10:10Z master-1 start.services waiting: no quorum",
+def test_only_phases_failures_and_heartbeats_are_printed_by_default(clock: ManualClock) -> None:
+    screen = Screen(clock)
+    screen.reporter.phase("stage", "copy", ("master-1", "master-2"))
+    for host in ("master-1", "master-2", "master-3"):
+        screen.reporter.step(host, f"stage.push/{host}", "acting", "copy the snapshot")
+    screen.reporter.step("master-1", "stage.push/master-1", "done")
+    screen.reporter.step("master-2", "stage.push/master-2", "failed", "no space left")
+    screen.reporter.waiting("stage", {"master-1": "not synced"})
+    assert screen.tick(30) == [
+        "03:10:00Z phase 3/13 stage: copy",
+        "03:10:00Z master-2 failed (0s): copy the snapshot: no space left",
+        "03:10:30Z master-3 still acting: copy the snapshot (30s)",
     ]
 
 
