@@ -7,16 +7,27 @@ from rich.console import Console
 from orchestrator.adapters.screen.layout import (
     print_lines,
     print_rows,
+    print_text,
+    table_width,
 )
 from orchestrator.core.backups.host_changes import file_state_rows
 from orchestrator.core.report.backups import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
+from orchestrator.core.text import printable
 
 
 def print_backups(console: Console, listing: BackupList) -> None:
-    print_rows(console, backup_rows(listing.backups, listing.coverages) or (("no backups here",),))
+    rows = backup_rows(listing.backups, listing.coverages) or (("no backups here",),)
+    if table_width(rows) <= console.width or not listing.backups:
+        print_rows(console, rows)
+    else:  # a name alone takes half of a narrow terminal
+        for taken, cluster, revision, keys, size, checked, *wal, name in rows[1:]:
+            print_lines(console, (name,))
+            print_text(console, f"{taken}  {cluster}  revision {revision}  keys {keys}  {size}", "  ")
+            print_text(console, "  ".join((f"checked: {checked}", *(f"WAL: {state}" for state in wal))), "  ")
     if listing.coverages:
-        print_lines(console, wal_lines(listing.coverages))
+        for line in wal_lines(listing.coverages):
+            print_text(console, printable(line))
 
 
 def print_schedule_change(console: Console, change: ScheduleChange) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest
 from textwrap import wrap
@@ -18,6 +19,18 @@ MIN_TEXT_WIDTH = 20
 """On a terminal, the last column is at least this many characters wide."""
 MAX_TERMINAL_WIDTH = 1_000
 """A wider console is assumed to be a file or a pipe, and its text is not wrapped."""
+_UNBREAKABLE = re.compile(
+    r"""
+      `[^`]+`
+    | (?:^|(?<=[:>;]\ )|(?<=see\ )) (?:\w+=\S+\ )?    # a command, up to the end of its clause
+      (?:orchestrator|kubectl|etcdctl|systemctl|journalctl|crictl|kubeadm\ certs|ssh(?:-key\w+)?|mv|pipx?)\ [^;]+
+    | --(?:override|without|destroyed|gone|late|at|strategy|snapshot)\ \S+
+    | '[/~][^']*'
+    | /[^\s/,;:]+ (?:\ (?!/)[^\s/,;:]+){1,2} (?=/)    # a directory with spaces in its name
+    """,
+    re.VERBOSE,
+)
+_GLUE = "\0"
 
 
 def print_text(console: Console, text: str, label: str = "", label_style: str = "", style: str = "") -> None:
@@ -25,7 +38,7 @@ def print_text(console: Console, text: str, label: str = "", label_style: str = 
     is_terminal = console.width <= MAX_TERMINAL_WIDTH
     fragments = _wrap_lines(text, max(MIN_TEXT_WIDTH, console.width - len(label))) if is_terminal else [text]
     for number, fragment in enumerate(fragments or [""]):
-        prefix = " " * len(label) if number else label
+        prefix = " " * _indent(len(label), fragment, console) if number else label
         console.print(Text.assemble((prefix, label_style), (fragment, style)), soft_wrap=True)
 
 
@@ -74,10 +87,15 @@ def print_rows(console: Console, rows: Iterable[Sequence[str]]) -> None:
         console.print(Text(f"  {line}", style="" if number else "dim"), soft_wrap=True)
 
 
+def table_width(rows: Sequence[Sequence[str]]) -> int:
+    """Return the width that ``print_rows`` needs."""
+    return sum(2 + max(map(len, column)) for column in zip(*rows, strict=True))
+
+
 def print_heading(console: Console, text: str) -> None:
     """Print a blank line and a bold heading."""
     console.print()
-    console.print(Text(text, style="bold"))
+    console.print(Text(text, style="bold"), soft_wrap=True)
 
 
 def print_labelled(console: Console, lines: Lines, indent: int = 2) -> None:
@@ -111,13 +129,21 @@ def print_columns(
                 )
                 line.append("  ")
             line.rstrip()
-            console.print(line, soft_wrap=True)
+            text = line.plain.lstrip()
+            spaces = len(line) - len(text)
+            console.print(line[spaces - _indent(spaces, text, console) :], soft_wrap=True)
+
+
+def _indent(wanted: int, text: str, console: Console) -> int:
+    """Return less than the wanted indentation if a long path or command then fits on the line."""
+    return min(wanted, console.width - len(text)) if len(text) <= console.width else wanted
 
 
 def _wrap_lines(text: str, width: int) -> list[str]:
-    """Wrap a text into lines of at most ``width`` characters. A longer word is not split."""
+    """Wrap a text into lines of at most ``width`` characters. A word, a path or a command is never split."""
+    glued = (_UNBREAKABLE.sub(lambda span: span[0].replace(" ", _GLUE), line) for line in text.splitlines())
     return [
-        wrapped_line
-        for line in text.splitlines()
+        wrapped_line.replace(_GLUE, " ")
+        for line in glued
         for wrapped_line in wrap(line, width, break_long_words=False, break_on_hyphens=False, replace_whitespace=False)
     ]

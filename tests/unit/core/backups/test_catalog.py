@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import io
 from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from rich.console import Console
 
+from orchestrator.adapters.screen.backup_tables import print_backups
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
     FileFingerprint,
@@ -26,7 +29,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.report.backups import BackupResult, backup_rows, describe_backup_checks
+from orchestrator.core.report.backups import BackupList, BackupResult, backup_rows, describe_backup_checks
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
@@ -113,6 +116,14 @@ def test_listing_is_newest_first_and_shows_what_was_checked() -> None:
         "no: its size has changed",
         "no facts",
     ]
+
+
+def test_listing_fits_80_columns() -> None:
+    console = Console(file=io.StringIO(), width=80)
+    print_backups(console, BackupList("here", LISTED))
+    lines = console.file.getvalue().splitlines()
+    assert max(map(len, lines)) <= 80
+    assert lines[::3] == [row[-1] for row in backup_rows(LISTED)[1:]]
 
 
 def test_retention_by_count_and_age() -> None:
