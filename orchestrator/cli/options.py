@@ -153,7 +153,7 @@ EncryptionConfig = Annotated[
 HostTimeout = Annotated[
     str,
     typer.Option(
-        metavar="SECONDS", callback=_parsed_by(parse_host_timeout), help="Wait this long for a slow host; default: 60."
+        metavar="PERIOD", callback=_parsed_by(parse_host_timeout), help="Wait this long for a slow host; default: 60s."
     ),
 ]
 TakeOver = Annotated[
@@ -163,8 +163,9 @@ TakeOver = Annotated[
 Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
 Verbose = Annotated[
     int,
-    typer.Option("-v", "--verbose", count=True, show_default=False, help="Show the commands; -vv also the scripts."),
+    typer.Option("-v", "--verbose", count=True, show_default=False, help="Show steps and commands; -vv also scripts."),
 ]
+Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the plan.")]
 Quiet = Annotated[bool, typer.Option("-q", "--quiet", help="Hide progress.")]
 Diff = Annotated[bool, typer.Option("--diff", help="List every object to be deleted, reverted, recreated.")]
 Confirm = Annotated[

@@ -75,28 +75,39 @@ def plan(
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
     diff: options.Diff = False,
-    summary: Annotated[bool, typer.Option("--summary", help="Show the phases without their steps.")] = False,
+    summary: Annotated[
+        bool, typer.Option("--summary", help="Show the phases without their steps (the default).")
+    ] = False,
     detailed_exitcode: Annotated[
         bool, typer.Option("--detailed-exitcode", help="Exit 2 on success, as Terraform does for changes.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
+    steps: options.Steps = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
     """Show what a restore will do and what will be lost.
 
-    Changes nothing on any host.
+    Does not change the cluster. With --at, it may run a temporary etcd on a master, and then deletes its files.
 
-    Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
+    Example: orchestrator plan -i cluster.yml --snapshot backup.db -o my.plan
     """
     typed, overrides = options.required_snapshot("plan", snapshot, place), frozenset(override or ())
     source = SnapshotRequest.parse(
         typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
     )
     wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
-    request = use_cases.PreviewRequest(wanted, out, runbook, summary)
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, without=without, gone=gone)
+    request = use_cases.PreviewRequest(wanted, out, runbook)
+    session = Session(
+        inventory,
+        host_timeout=host_timeout,
+        quiet=quiet,
+        verbose=0 if summary else verbose,
+        shows_steps=steps and not summary,
+        without=without,
+        gone=gone,
+    )
     show(run_command(use_cases.preview_restore, request, session), session, as_json, print_plan)
     if detailed_exitcode:
         raise typer.Exit(2)
@@ -125,6 +136,7 @@ def restore(
     limit_rate: options.LimitRate = "",
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
+    steps: options.Steps = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
@@ -145,6 +157,7 @@ def restore(
         host_timeout=host_timeout,
         quiet=quiet,
         verbose=verbose,
+        shows_steps=steps,
         confirm=confirm,
         without=without,
         gone=gone,
@@ -164,12 +177,13 @@ def apply(
     limit_rate: options.LimitRate = "",
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
+    steps: options.Steps = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
     """Run a saved plan, unless it is stale or already used.
 
-    Example: orchestrator apply restore.plan --confirm prod-1
+    Example: orchestrator apply my.plan --confirm prod-1
     """
     saved = read_plan(planfile)
     request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity))
@@ -179,6 +193,7 @@ def apply(
         host_timeout=host_timeout,
         quiet=quiet,
         verbose=verbose,
+        shows_steps=steps,
         confirm=confirm,
         without=[host.name for host in (*saved.inventory.left_out, *saved.inventory.skipped)],
         gone=saved.inventory.gone,

@@ -107,6 +107,7 @@ def join(
     confirm: options.Confirm = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
+    steps: options.Steps = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
@@ -118,7 +119,9 @@ def join(
     Example: orchestrator join master-2 -i cluster.yml
     """
     request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run)
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
+    session = Session(
+        inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, shows_steps=steps, confirm=confirm
+    )
     show(run_command(joining.join, request, session), session, as_json, print_result)
 
 

@@ -90,7 +90,7 @@ def replay(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Make a snapshot of any moment from an older one and etcd's WAL.
+    """Roll a snapshot forward, as far as etcd's WAL reaches.
 
     The result is exact, or the command refuses. If a real etcd is available here or on a master, it
     replays the same log to confirm the result.

@@ -50,6 +50,7 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         volumes_done: options.VolumesDone = False,
         host_timeout: options.HostTimeout = "",
         as_json: options.Json = False,
+        steps: options.Steps = False,
         verbose: options.Verbose = 0,
         quiet: options.Quiet = False,
     ) -> None:
@@ -59,6 +60,7 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
             host_timeout=host_timeout,
             quiet=quiet,
             verbose=verbose,
+            shows_steps=steps,
             confirm=confirm,
             without=without,
             destroyed=destroyed,

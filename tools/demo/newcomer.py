@@ -20,7 +20,7 @@ from tests.support.terminal_text import lines_of
 from tools.demo.cluster import NAME, Cluster
 from tools.demo.runbook_operator import UnexpectedOutputError
 
-COLUMNS = 100
+COLUMNS = 80
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     operator.run_command(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
     operator.run_command("check", 0, "quorum-lost", "0 blockers")
     saving = ("next: orchestrator restore", "--at end", "or: orchestrator restore")
-    operator.run_command("plan --snapshot backup.db --summary", 0, "outage", "point of no return", *saving)
+    operator.run_command("plan --snapshot backup.db", 0, "point of no return", "outage", *saving)
     with operator.start_command(
         "restore --snapshot backup.db", 130, "interrupted", "next: orchestrator resume"
     ) as terminal:

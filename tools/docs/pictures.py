@@ -24,6 +24,7 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.run_status import RunStatus, summarize_status
+from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.timeline import Event, find_outage, to_unix_time
 from orchestrator.errors import suggest_command
 from tests.support.browser import chromium
@@ -31,7 +32,7 @@ from tests.support.screens import ManualClock
 from tools.docs.markdown import ROOT
 
 PICTURES = ROOT / "docs" / "pictures"
-COLUMNS, MAX_BYTES = 100, 100_000
+COLUMNS, MAX_BYTES = 80, 100_000
 INVENTORY = "orchestrator.yml"
 LAPTOP, SNAPSHOT = "ana@laptop", "/home/ana/backup.db"
 """The screenshots show these instead of the machine and the path that the demo really used."""
@@ -60,7 +61,9 @@ def draw_status(plan: Plan, events: Sequence[Event]) -> None:
         records[host].append(ActionRecord(name, 1, ActionState.ENDED, 0))
     claims = dict.fromkeys(plan.masters, claim)
     console = terminal()
-    run_outlook = summarize_status(plan, records, claims, "", find_outage(plan, first), now_s)
+    run_outlook = summarize_status(
+        plan, records, claims, "", find_outage(plan, first), now_s, still_down(plan, records)
+    )
     print_status(console, RunStatus(plan, records, claims, run_outlook, inventory=str(INVENTORY)))
     save(console, "status", "status")
 
@@ -74,7 +77,7 @@ def draw_live(plan: Plan, events: Sequence[Event]) -> None:
     console = terminal()
     with LiveReporter(Console(file=io.StringIO(), width=COLUMNS), clock) as reporter:
         reporter.phase(phase.name, phase.title, plan.masters)
-        for event in events[begin + 1 :]:
+        for event in (event for event in events[begin + 1 :] if event["kind"] != "step-queued"):
             host, step = str(event.get("step", "")).partition("/")[2], str(event.get("step", ""))
             clock.now_s = to_unix_time(str(event["at_utc"]))
             if event["kind"] == "step-ended" and step.startswith("start.services"):
@@ -93,8 +96,8 @@ def draw(directory: Path) -> None:
     events = tuple(read_journal(directory))
     console = terminal()
     next_command = suggest_command("restore", "--snapshot", SNAPSHOT).to_shell(INVENTORY)
-    print_plan(console, PlanPreview(plan, brief=True, next_command=next_command))
-    save(console, "plan", "plan --snapshot backup.db --summary")
+    print_plan(console, PlanPreview(plan, next_command=next_command))
+    save(console, "plan", "plan --snapshot backup.db")
     draw_status(plan, events)
     draw_live(plan, events)
     chromium(directory / "report.html", "--window-size=900,670", f"--screenshot={PICTURES / 'report.png'}")

@@ -1,8 +1,4 @@
-"""Prints a plan on a console. The texts come from `core/report`; this module only lays them out.
-
-A plan consists of phases, and a phase consists of steps on hosts. A plan's cost is the changes to Kubernetes objects
-that the restore would undo. The point of no return is the first phase that only a rollback can undo.
-"""
+"""Prints a plan on a console. The texts come from `core/report`; this module only lays them out."""
 
 from __future__ import annotations
 
@@ -20,15 +16,16 @@ from orchestrator.adapters.screen.layout import (
     print_heading,
     print_labelled,
     print_next_command,
-    print_pairs,
     print_text,
 )
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
-from orchestrator.core.model.plan import Phase, Plan
+from orchestrator.core.model.plan import Phase, Plan, PlanKind
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report import plan as render
 from orchestrator.core.report import steps as step_words
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, object_change_lines
 from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.text import printable
 
 MAX_RULE_WIDTH = 120
 """The maximum width of the horizontal line that marks the point of no return."""
@@ -38,32 +35,35 @@ _CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", Chang
 
 
 def print_plan(console: Console, preview: render.PlanPreview) -> None:
-    """Print what the plan would do, with the most important parts first."""
-    plan, verbose, brief, next_command = preview.plan, preview.verbose, preview.brief, preview.next_command
+    """Print what the plan would do. What decides comes last, where it stays on the screen."""
+    plan, next_command = preview.plan, preview.next_command
+    shows_steps = preview.shows_steps or bool(preview.verbose)
     resource_costs = preview.rows if preview.lists_objects else ()
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
-    print_labelled(console, (*render.subject_lines(plan), *render.summary_lines(plan)))
+    print_labelled(console, render.subject_lines(plan))
+    print_heading(console, "What happens")
+    if shows_steps:
+        _print_phases(console, plan, preview.verbose)
+        print_heading(console, "Run identity and proof")
+        print_labelled(console, render.identity_lines(plan))
+    else:
+        _print_phase_titles(console, plan)
+    if preview.verbose > 1:
+        _print_scripts(console, plan)
+    if consequences := render.consequence_lines(plan, brief=not shows_steps):
+        console.print()
+        print_labelled(console, consequences)
     if plan.findings:
         print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)
-    if plan.cost and (resource_costs or not brief):
+    shows_cost = bool(resource_costs or shows_steps)
+    if plan.cost and shows_cost:
         _print_cost(console, plan.cost, resource_costs)
-    if consequences := render.consequence_lines(plan, brief=brief):
-        print_heading(console, "Before you confirm")
-        print_labelled(console, consequences)
-    print_heading(console, "What happens")
-    if brief:
-        _print_phase_titles(console, plan)
-    else:
-        _print_phases(console, plan, verbose)
-        print_heading(console, "Run identity and proof")
-        print_labelled(console, render.identity_lines(plan))
-    if verbose > 1:
-        _print_scripts(console, plan)
-    console.print()
-    console.print(Text(render.plan_footer(plan), style="bold"))
-    if preview.saving_command:
-        print_pairs(console, render.saving_lines(plan))
+    print_heading(console, render.plan_headline(plan))
+    print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
+    if preview.saving_command and not next_command:  # a prompt follows
+        print_next_command(console, preview.saving_command, "to lose less: ")
+    elif preview.saving_command:
         print_next_command(console, preview.saving_command)
         print_next_command(console, next_command, "  or: ")
         print_text(console, "restores only the snapshot, as shown above", " " * 6)
@@ -82,14 +82,21 @@ def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
 
 
 def _print_phase_titles(console: Console, plan: Plan) -> None:
-    """Print one line for each phase."""
+    """Print one line for each phase, with the lines that it adds to a hosts file and the files that it deletes."""
     no_return = point_of_no_return(plan) if plan.snapshot else None
-    no_return_index = plan.phases.index(no_return) if no_return else len(plan.phases)
     width = max(len(render.phase_heading(plan, phase)) for phase in plan.phases)
-    for phases in (plan.phases[:no_return_index], plan.phases[no_return_index:]):
-        if phases and phases[0] is no_return:
+    for phase in plan.phases:
+        if phase is no_return:
             _print_no_return(console)
-        print_columns(console, [(render.phase_heading(plan, phase), phase.title) for phase in phases], (width,))
+        title = phase.title if phase.steps else phase.note or phase.title
+        details = [text for _, text in step_words.hosts_diff(plan, phase) if not text.startswith("+ #")]
+        if phase.name is PhaseName.VOLUMES and phase.steps and phase.note:  # it says how a hook is undone
+            details.append(printable(phase.note))
+        rows = [(render.phase_heading(plan, phase), printable(title)), *(("", text) for text in details)]
+        print_columns(console, rows, (width,))
+        if plan.kind is PlanKind.FINISH and phase is plan.phases[-1]:
+            steps = [(render.describe_hosts(plan, row.hosts), row.title) for row in step_words.step_rows(plan, phase)]
+            print_columns(console, steps, indent=4)
 
 
 def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceCost]) -> None:

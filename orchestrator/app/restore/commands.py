@@ -9,7 +9,7 @@ from pathlib import Path
 from orchestrator.app.restore.planning import PlanRequest, make_plan, options_for
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import load_snapshot
 from orchestrator.core.model.cost import ResourceCost
@@ -28,7 +28,6 @@ class PreviewRequest:
     plan: PlanRequest
     out: Path | None = None
     runbook: Path | None = None
-    brief: bool = False
 
     def __post_init__(self) -> None:
         if self.runbook and self.plan.snapshot.replay:
@@ -44,7 +43,7 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
         write_plan(preview.plan, request.out)
     if request.runbook:
         write_runbook(preview.plan, request.runbook)
-    return replace(_with_commands(preview, session, request.out), verbose=session.verbose, brief=request.brief)
+    return _with_commands(preview, session, request.out)
 
 
 def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
@@ -57,7 +56,8 @@ def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = 
             suggest_command("plan", *options, *_AT_END, "-o", str(saved)),
         )
     saving_command = session.shell_line(saving) if preview.plan.loses_savable_writes else ""
-    return replace(preview, next_command=session.shell_line(run), saving_command=saving_command)
+    shown = preview_plan(session, preview.plan, session.shell_line(run))
+    return replace(shown, rows=preview.rows, lists_objects=preview.lists_objects, saving_command=saving_command)
 
 
 async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
@@ -79,7 +79,7 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     preview = await make_plan(request.plan, source, cluster)
     rows = preview.rows if preview.lists_objects else ()
     if request.dry_run:
-        return replace(_with_commands(preview, session), rows=rows, verbose=session.verbose)
+        return replace(_with_commands(preview, session), rows=rows)
     await _confirm_restore(session, preview.plan, rows)
     return await run_plan(cluster, preview.plan, Attempt(request.options, source.path))
 

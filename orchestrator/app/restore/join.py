@@ -10,7 +10,7 @@ from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.confirm import confirm_plan
+from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
@@ -47,7 +47,7 @@ async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPre
     if request.dry_run:
         overrides = (word for name in sorted(request.overrides) for word in ("--override", name))
         next_command = session.shell_line(suggest_command("join", request.host, *overrides))
-        return PlanPreview(plan, (), next_command, session.verbose)
+        return preview_plan(session, plan, next_command)
     await confirm_plan(session, plan)
     completed = await run_plan(cluster, plan)
     await report_agent_result(cluster, plan, request.host)

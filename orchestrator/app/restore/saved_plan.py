@@ -30,7 +30,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
     """
     if not plan.can_run:
         raise NotConfirmedError(
-            "the saved plan is stale, make a new one: release e244001 made it, and this release cannot run its steps",
+            "the saved plan is stale, make a new one: its steps are from the first release of 0.1.0",
             _suggest_new_plan(plan),
         )
     method = restore_method(plan.strategy, plan.tool, plan.undoes)

@@ -20,7 +20,7 @@ from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
@@ -35,7 +35,7 @@ from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo, with_member_paths
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.runs.past import PastRun, RunHistory, runs_finished_with
+from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
@@ -95,7 +95,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks, so an id changes the plan.
         named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
         next_command = session.shell_line(suggest_command(planned.kind, *named, *flags))
-        return PlanPreview(planned.plan, (), next_command, session.verbose)
+        return preview_plan(session, planned.plan, next_command)
     await confirm_plan(session, planned.plan)
     await confirm_destroyed(session, cluster.inventory.left_out)
     return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
@@ -184,6 +184,8 @@ async def _plan_undo(
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
         plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings))
+    if kind is PlanKind.FINISH:
+        plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
     return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs)
 
 
@@ -222,7 +224,8 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
         raise NotConfirmedError(
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
         )
-    return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
+    lost = undo.plan.lost if undo.kind is PlanKind.FINISH else new_plan.lost
+    return new_plan.model_copy(update={"lost": lost, "findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
 async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFacts]:

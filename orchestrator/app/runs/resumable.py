@@ -65,7 +65,7 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
         if is_released(plan, loaded.state.records):
             raise RefusedError(f"run {plan.run} is complete: there is nothing to resume", suggest_command("runs"))
         raise HaltedError(
-            f"run {plan.run} was planned by release e244001, whose steps this release cannot continue; "
+            f"run {plan.run} was planned by the first release of 0.1.0, whose steps this release cannot continue; "
             f"{explain_way_out(next_step)}",
             next_step,
         )

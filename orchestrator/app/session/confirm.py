@@ -5,18 +5,23 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 
-from orchestrator.adapters.screen.layout import print_pairs
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.report.plan import PlanPreview, lost_lines, reboot_lines, saving_lines
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.plan import PlanPreview
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import NextStep, NotConfirmedError, suggest_retry
+
+
+def preview_plan(session: Session, plan: Plan, next_command: str = "") -> PlanPreview:
+    """Return the plan with as much detail as the operator has asked for."""
+    return PlanPreview(plan, next_command=next_command, verbose=session.verbose, shows_steps=session.shows_steps)
 
 
 async def confirm_plan(
@@ -27,14 +32,8 @@ async def confirm_plan(
     ``saving`` is the command that plans a restore which loses less.
     """
     with session.reporter.suspended():
-        # The steps of `finish` name the files that will be deleted.
-        brief = not session.verbose and plan.kind is not PlanKind.FINISH
-        preview = PlanPreview(plan, cost_rows, verbose=session.verbose, brief=brief, lists_objects=True)
-        print_plan(stderr_console(), preview)
-        # Repeat the data loss and the reboots above the prompt, because the plan may have scrolled off the screen.
-        warnings = (*lost_lines(plan), *reboot_lines(plan)) if session.confirm is None else ()
-        if warnings := (*warnings, *saving_lines(plan, session.shell_line(saving) if saving else "")):
-            print_pairs(stderr_console(), warnings)
+        preview = replace(preview_plan(session, plan), rows=cost_rows, lists_objects=True)
+        print_plan(stderr_console(), replace(preview, saving_command=session.shell_line(saving) if saving else ""))
         await confirm_name(plan.inventory.cluster, session.confirm, saving)
 
 

@@ -60,9 +60,9 @@ def stale_bump_reason(
     if planned is None:
         return ""
     if unable := _tools_without_bump(inventory, facts_by_host, method):
-        return "; ".join(f"{host}: {tool} can no longer bump the revision" for host, tool in unable.items())
+        return "; ".join(f"{host}: {tool} can no longer raise the revision" for host, tool in unable.items())
     newest = newest_seen_revision(facts_by_host)
-    return f"clients have seen revision {newest}, past the bump" if newest >= planned.revision else ""
+    return f"clients have seen revision {newest}, past the one that the plan sets" if newest >= planned.revision else ""
 
 
 def newest_seen_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
@@ -85,11 +85,11 @@ def check_bump(
         return
     if method.strategy == "aided":
         if policy != "auto" and not method.brings_tool:
-            text = "the vendor's agent cannot bump the revision, but the policy bump_revision requires it"
+            text = "the vendor's agent cannot raise the revision, but the policy bump_revision requires it"
             yield block("no-bump", "", text, "restore with --strategy manual, or set bump_revision to auto")
         return
     for name, tool in _tools_without_bump(inventory, facts_by_host, method).items():
-        what = f"{tool} cannot bump the revision"
+        what = f"{tool} cannot raise the revision"
         if policy == "auto":
             text = f"{what}, so no master will: clients that keep running may miss changes until they restart"
             yield warn("no-bump", name, text, _ETCDUTL_REMEDY)

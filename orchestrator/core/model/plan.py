@@ -37,7 +37,7 @@ Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` 
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 """
 MIGRATED_FORMAT = 0
-"""The format number of a plan that was converted from the layout of the old release e244001.
+"""The format number of a plan that was converted from the layout of the first release.
 
 Such a plan can be shown and its run can be undone, but the plan is never executed or stored.
 """
@@ -49,7 +49,7 @@ _ARGUMENT_NAMES = {
     "swap.sh": ("data", "member", "kept", "aside"),
     "hosts.sh": ("verb", "hosts"),
 }
-"""The names for each script's positional arguments in release e244001. Only those that are still read are named."""
+"""The names for each script's positional arguments in the first release. Only those that are still read are named."""
 
 
 class PlanKind(StrEnum):
@@ -457,7 +457,7 @@ class ToolFile(Frozen):
 def parse_plan(text: bytes) -> Plan:
     """Parse a stored plan. The result remembers the original bytes, whose hash identifies it. Raises FormatError."""
     document = load_stored(text, PLAN_FORMAT)
-    if document["format"] == 1 and "members" not in document:  # e244001 also wrote format 1, but without `members`
+    if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
         try:
             _migrate(document)
         except (KeyError, TypeError, AttributeError) as error:
@@ -466,7 +466,7 @@ def parse_plan(text: bytes) -> Plan:
 
 
 def _migrate(plan: dict[str, Any]) -> None:
-    """Convert a plan of release e244001 in place, far enough that the plan can be shown and its changes undone.
+    """Convert a plan of the first release in place, far enough that the plan can be shown and its changes undone.
 
     That release is named after its commit. No other release's plans have a different layout.
     """

@@ -121,7 +121,7 @@ def step_name(text: str) -> StepName | None:
     name = f"{phase}.{rest.partition('.')[0]}"
     if name in tuple(StepName):
         return StepName(name)
-    # The old release e244001 named the step `stop.UNIT` instead of `stop.unit.UNIT`.
+    # The first release named the step `stop.UNIT` instead of `stop.unit.UNIT`.
     return StepName.STOP_UNIT if phase == PhaseName.STOP and rest else None
 
 

@@ -52,7 +52,7 @@ class ManualStrategy:
 
     titles = MappingProxyType(
         {
-            PhaseName.STAGE: "copy the snapshot to every master, and restore it beside the old data",
+            PhaseName.STAGE: "restore the snapshot beside the old data on every master",
             PhaseName.COMMIT: "move the restored data into place",
         }
     )

@@ -133,10 +133,8 @@ def describe_data_loss(
     newer = max(0, newest - snapshot.revision)
     if newer >= AUTO_REVISIONS // 2:  # no cluster writes so much between a backup and its restore
         text = f"everything written after revision {snapshot.revision}; the live cluster is at {newest}"
-        return (f"{text}: a revision bump lies between, so the amount is unknown",)
-    return (
-        f"everything written after revision {snapshot.revision}: {newer} revisions; the live cluster is at {newest}",
-    )
+        return (f"{text}: a restore has raised the revision since, so the amount is unknown",)
+    return (f"everything written after revision {snapshot.revision}: {pluralize(newer, 'revision')}",)
 
 
 _RESTART_ADVICE = {

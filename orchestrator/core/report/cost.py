@@ -18,7 +18,7 @@ from orchestrator.core.model.cost import (
     ResourceCost,
 )
 from orchestrator.core.report.losses import durable_resources, summarize_losses
-from orchestrator.core.text import format_duration, pluralize, printable
+from orchestrator.core.text import pluralize, printable
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 """The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
@@ -43,18 +43,21 @@ _NOTABLE_CHANGES = (
 
 
 def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was compared, how much time is lost, and which disks and hosts change."""
+    """Return labelled lines that say what was compared."""
     if cost.compared_with:
         compared = f"{pluralize(cost.live_keys, 'live key')} of {cost.compared_with} at revision {cost.live_revision}"
     else:
         compared = f"nothing: {cost.reason}"
     lines = [("compared", compared)]
-    if not cost.one_history:
-        lines.append(("mismatch", _OTHER_HISTORY))
-    if cost.snapshot_clock_utc and cost.lost_s is not None:
-        renewed_at = f"{cost.snapshot_clock_utc[:19]}Z"
-        time_lost = format_duration(cost.lost_s)
-        lines.append(("time lost", f"{time_lost}: the snapshot dates from about {renewed_at}, its last lease renewal"))
+    if ephemeral_count := summarize_losses(cost).ephemeral:
+        counted = pluralize(ephemeral_count, "change")
+        lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))
+    return tuple((label, printable(text)) for label, text in lines)
+
+
+def cost_warnings(cost: Cost) -> tuple[tuple[str, str], ...]:
+    """Return labelled lines about another history, and about the disks and hosts that change."""
+    lines = [] if cost.one_history else [("mismatch", _OTHER_HISTORY)]
     lines += [
         ("note", f"{description}: {_format_names(changes)}")
         for resource, change, description in _NOTABLE_CHANGES
@@ -64,11 +67,6 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     if returning.total:
         shown = Changes(total=returning.total, names=cost.returning_volumes)
         lines.append(("note", f"PersistentVolumes that come back, whose disks may be gone: {_format_names(shown)}"))
-    if cost.compared_with and cost.one_history and not durable_resources(cost):
-        lines.append(("", "nothing was created, changed or deleted after the snapshot"))
-    if ephemeral_count := summarize_losses(cost).ephemeral:
-        counted = pluralize(ephemeral_count, "change")
-        lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))
     return tuple((label, printable(text)) for label, text in lines)
 
 

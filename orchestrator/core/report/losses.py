@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import pluralize, printable
+from orchestrator.core.text import format_duration, pluralize, printable
 
 MAX_WORST_LOSSES = 5
 """The most losses that the summary describes."""
@@ -100,7 +100,7 @@ def _describe_changes(row: ResourceCost, change: ChangeKind) -> str:
 def format_loss_counts(cost: Cost) -> str:
     """Return one sentence with the numbers of objects that the restore deletes, reverts and brings back."""
     if not cost.compared_with:
-        return printable(f"unknown: {cost.reason}")
+        return printable(f"which objects is unknown: {cost.reason}")
     summary = summarize_losses(cost)
     if not cost.one_history:  # only the names of the keys could be compared
         return (
@@ -115,9 +115,13 @@ def format_loss_counts(cost: Cost) -> str:
     )
 
 
-def describe_losses(plan: Plan) -> tuple[str, ...]:
+def describe_losses(plan: Plan, *, names_objects: bool = True) -> tuple[str, ...]:
     """Return lines that describe everything that is lost if the plan runs. The plan and the report both show them."""
     if plan.cost is None or (plan.replay and not plan.cost.compared_with):  # the WAL shows what is lost
         return plan.lost
     summary = summarize_losses(plan.cost)
-    return (*plan.lost, format_loss_counts(plan.cost), *summary.worst, *summary.returning)
+    lost = plan.lost
+    if lost and plan.cost.lost_s:
+        lost = (f"about {format_duration(plan.cost.lost_s)} of changes; {lost[0]}", *lost[1:])
+    names = (*summary.worst, *summary.returning) if names_objects else ()
+    return (*lost, format_loss_counts(plan.cost), *names)

@@ -14,6 +14,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.report.cost import cost_warnings
 from orchestrator.core.report.documents import (
     ExpectedState,
     PlanDocument,
@@ -22,6 +23,7 @@ from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Result
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import (
     format_duration,
     format_size,
@@ -63,7 +65,7 @@ PLAN_TITLES = {
 
 
 def subject_lines(plan: Plan) -> Lines:
-    """Return the lines that name the plan's cluster, hosts and snapshot."""
+    """Return the lines that name the plan's cluster and hosts, and say how its snapshot was rolled forward."""
     inventory = plan.inventory
     strategy = f", {plan.strategy} strategy" if plan.snapshot else ""
     lines = [
@@ -71,11 +73,7 @@ def subject_lines(plan: Plan) -> Lines:
         ("masters", describe_masters(plan)),
         ("workers", _describe_workers(plan)),
     ]
-    if snapshot := plan.snapshot:
-        keys = pluralize(snapshot.live_keys, "key")
-        content = f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"
-        lines += [("snapshot", f"{plan.snapshot_path}{', rolled forward' if plan.replay else ''}"), ("", content)]
-        lines += replay_lines(plan.replay, with_left_out=False) if plan.replay else ()  # `lost_lines` has that
+    lines += replay_lines(plan.replay, with_left_out=False) if plan.replay else ()  # the summary has that
     return tuple((label, printable(value)) for label, value in lines)
 
 
@@ -86,45 +84,52 @@ def _describe_workers(plan: Plan) -> str:
     return names or "none in the inventory"
 
 
-def summary_lines(plan: Plan) -> Lines:
-    """Return the lines that say how long the run takes, what is lost, and up to which phase it can be aborted."""
-    lines = [("time", _describe_time(plan)), *lost_lines(plan)]
-    if plan.wal_hint:
-        lines.append(("instead", plan.wal_hint))
+def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
+    """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and the way back."""
+    lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan)]
+    losses = describe_losses(plan, names_objects=names_objects)
+    lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
+    total = format_duration(plan.estimate.total_s)
+    if plan.estimate.outage_s:
+        lines.append(("outage", f"about {format_duration(plan.estimate.outage_s)}; the whole run takes about {total}"))
+    else:
+        lines.append(("time", f"about {total}"))
+    lines += _reboot_lines(plan)
     if plan.snapshot and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
+    if plan.wal_hint:
+        lines.append(("instead", plan.wal_hint))
     return tuple((label, printable(value)) for label, value in lines)
+
+
+def snapshot_lines(plan: Plan) -> Lines:
+    if not (snapshot := plan.snapshot):
+        return ()
+    keys = pluralize(snapshot.live_keys, "key")
+    return (
+        ("snapshot", f"{plan.snapshot_path}{', rolled forward' if plan.replay else ''}"),
+        ("", f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"),
+        ("age", _describe_age(plan)),
+    )
+
+
+def _describe_age(plan: Plan) -> str:
+    """Date the snapshot by its last Lease renewal, because a file's own date changes when it is copied."""
+    if not (plan.cost and plan.cost.snapshot_clock_utc):
+        return "unknown: the snapshot has no Lease that dates it"
+    taken_utc = f"{plan.cost.snapshot_clock_utc[:19]}Z"
+    age_s = to_unix_time(plan.made_at_utc) - to_unix_time(taken_utc)
+    age = f"{format_duration(age_s)} when planned" if age_s >= 0 else "ahead of this laptop's clock"
+    return f"{age}; it dates from about {taken_utc}"
 
 
 def _describe_undo(plan: Plan, no_return: Phase) -> str:
     abort = (
-        "no `abort` once a service is stopped"
-        if plan.undoes
-        else f"`abort` until {phase_heading(plan, no_return)}, the {NO_RETURN_LABEL}"
+        "no `abort` once a service is stopped" if plan.undoes else f"`abort` before {phase_heading(plan, no_return)}"
     )
     if plan.had_quorum:
-        return f"{abort}; then `rollback`, which puts back the old data"
+        return f"{abort}; then `rollback` puts back the old data"
     return f"{abort}; the old data is kept, but has no quorum: `rollback` would need an override"
-
-
-def _describe_time(plan: Plan) -> str:
-    estimate = plan.estimate
-    outage = f"{format_duration(estimate.outage_s)} of outage, " if estimate.outage_s else ""
-    keeps = f" and keeps {format_size(estimate.kept_bytes)} of old data" if estimate.kept_bytes else ""
-    sends = f"; sends {format_size(estimate.upload_bytes)}{keeps}" if estimate.upload_bytes else ""
-    return f"about {outage}{format_duration(estimate.total_s)} in all{sends}"
-
-
-def lost_lines(plan: Plan) -> Lines:
-    """Return a line for each loss that the plan causes. Only the first line has a label."""
-    return tuple(("" if number else "lost", text) for number, text in enumerate(describe_losses(plan)))
-
-
-def saving_lines(plan: Plan, command: str = "") -> Lines:
-    """Return the lines that recommend `--at end`, if the plan loses writes that it would save."""
-    if not plan.loses_savable_writes:
-        return ()
-    return (("instead", printable(plan.wal_hint)), *((("", command),) if command else ()))
 
 
 def identity_lines(plan: Plan) -> Lines:
@@ -228,25 +233,25 @@ def consequence_lines(plan: Plan, *, brief: bool = False) -> Lines:
     """
     lines = list[tuple[str, str]]()
     if plan.snapshot:
-        lines += [("not restored", _describe_volume_policy(plan)), *_volume_lines(plan)]
+        lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan)]
         lines += [] if brief else [("", BACKUP_SCOPE_NOTE)]
-        lines += [("to restart", _describe_restarts(plan))]
+        lines += [("restarts", _describe_restarts(plan))]
         lines += [] if brief or plan.bump else [("", NO_BUMP_NOTE)]
-    lines += reboot_lines(plan)
     if old_data := describe_old_data(plan):
-        lines.append(("old data kept", old_data))
+        size = "" if brief or not plan.estimate.kept_bytes else f" ({format_size(plan.estimate.kept_bytes)})"
+        lines.append(("old data", f"kept in {old_data}{size}"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
 def _describe_volume_policy(plan: Plan) -> str:
-    reason = "persistent volumes: an etcd snapshot does not contain their data"
+    reason = "an etcd snapshot does not contain the data of persistent volumes"
     policy = plan.inventory.policies.volumes
     if policy is Volumes.PAUSE:
         return f"{reason}. The run pauses before the point of no return, so that you can put them back"
     if isinstance(policy, VolumesHook):
         where = "on every master" if policy.on is HookPlace.MASTERS else "on this laptop"
         return f"{reason}. Your hook puts them back before the point of no return, {where}: {shell_line(policy.hook)}"
-    return f"{reason}. Policy `none`: they are not changed"
+    return reason
 
 
 def _volume_lines(plan: Plan) -> Lines:
@@ -275,14 +280,14 @@ def reboots_workers(plan: Plan) -> bool:
     return phase is not None and any(isinstance(step.act, Reboot) for step in phase.steps)
 
 
-def reboot_lines(plan: Plan) -> Lines:
+def _reboot_lines(plan: Plan) -> Lines:
     """Return lines that warn if the run reboots workers. With a revision bump, they also suggest a gentler policy."""
     phase = plan.phase(PhaseName.WORKERS)
     if phase is None or not reboots_workers(plan):
-        return ()
+        return (("reboots", "none"),) if plan.snapshot else ()
     workers = pluralize(len(restarted_workers(plan)), "worker")
-    warning = ("reboot", f"{workers} will reboot, without a drain, {phase.batch} at a time: their pods stop")
-    gentler = "the revision bump makes this unnecessary: set `policies.workers.restart: services` to keep pods running"
+    warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
+    gentler = "this restore does not need that: set `policies.workers.restart: services` to keep pods running"
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
@@ -293,18 +298,14 @@ def _describe_restarts(plan: Plan) -> str:
     "Disaster recovery", "Restoring with revision bump".
     """
     restarted = restarted_workers(plan)
-    workers = pluralize(len(restarted), "worker") if restarted else "NO worker"
-    workers = f"reboots {workers}" if reboots_workers(plan) else workers
+    ours = f"every master's services and {pluralize(len(restarted), 'worker') if restarted else 'NO worker'}"
     if plan.bump:
-        return f"this run restarts every master and {workers}; other clients list again on their own"
-    return (
-        f"this run restarts every master and {workers}. Restart everything else that watches the cluster, or it will "
-        "miss changes: GitOps tools, operators in other clusters, dashboards"
-    )
+        return f"{ours}; other clients catch up"
+    return f"{ours}. Restart whatever else watches the cluster, such as GitOps tools, or it will miss changes"
 
 
-def plan_footer(plan: Plan) -> str:
-    """Return the closing line, such as `Plan: 3 members to restore, 2 workers to restart, 1.2 GiB to send.`."""
+def plan_headline(plan: Plan) -> str:
+    """Return the heading of the summary, such as `Plan: 3 members to restore, 2 workers to restart.`."""
     phase = plan.phase(PhaseName.WORKERS)
     parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
     if plan.undoes:
@@ -331,7 +332,7 @@ class PlanPreview(Result):
         next_command: The command that executes the plan.
         saving_command: The same restore with `--at end`, if that is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
-        brief: Whether the text has one line for each phase instead of its steps.
+        shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
         lists_objects: Whether the text names every object of ``rows`` instead of a summary.
     """
 
@@ -339,7 +340,7 @@ class PlanPreview(Result):
     rows: Sequence[ResourceCost] = ()
     next_command: str = ""
     verbose: int = 0
-    brief: bool = False
+    shows_steps: bool = False
     lists_objects: bool = False
     saving_command: str = ""
 

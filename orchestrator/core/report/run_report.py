@@ -14,13 +14,13 @@ from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
-from orchestrator.core.report.cost import change_heading, change_rows, cost_lines
+from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, cost_warnings
 from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.evidence import evidence_lines, member_rows
 from orchestrator.core.report.findings import group_findings
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Summary
-from orchestrator.core.report.plan import PLAN_TITLES, identity_lines, phase_heading, subject_lines
+from orchestrator.core.report.plan import PLAN_TITLES, identity_lines, phase_heading, snapshot_lines, subject_lines
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, strip_controls, truncate_list
@@ -152,7 +152,7 @@ def make_report(
         outage_s=outage_s,
         paused_s=downtime.paused_s if downtime else 0,
         summary=summary,
-        identity=(*subject_lines(plan), *identity_lines(plan)),
+        identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),
         lost=describe_losses(plan),
         overrides=plan.overrides,
         warnings=_warnings(plan),
@@ -248,7 +248,7 @@ def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:
         return ()
     compared = ReportTable(
         title="The snapshot and the cluster before the restore",
-        rows=(("", "What was compared"), *cost_lines(plan.cost)),
+        rows=(("", "What was compared"), *cost_lines(plan.cost), *cost_warnings(plan.cost)),
     )
     tables = [
         ReportTable(title=change_heading(plan.cost, change), rows=(("number", "resource", "first names"), *rows))

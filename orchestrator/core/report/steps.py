@@ -35,7 +35,7 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     step_probes = (step.done_if for step in phase.steps if step.done_if)
     if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
         lines.append(("each", describe_probe(plan, node_probe)))
-    lines += _hosts_diff(plan, phase)
+    lines += hosts_diff(plan, phase)
     if phase.note:
         lines.append(("note", printable(phase.note)))
     if phase.barrier:
@@ -43,7 +43,7 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     return tuple(lines)
 
 
-def _hosts_diff(plan: Plan, phase: Phase) -> Lines:
+def hosts_diff(plan: Plan, phase: Phase) -> Lines:
     """Return the additions to the hosts files as a diff. Masters with the same additions are listed together."""
     blocks: dict[str, list[str]] = {}
     for step in phase.steps:

@@ -72,7 +72,7 @@ def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[Phas
     """Return what each phase stops on a host."""
     etcd = (Component.ETCD,) if host in plan.masters else ()
     control_plane = (Component.API_SERVER, Component.CONTROLLERS)
-    if not plan.can_run:  # a plan of the old release e244001, which stopped everything in one phase
+    if not plan.can_run:  # a plan of the first release, which stopped everything in one phase
         return {PhaseName.STOP: (*etcd, *(control_plane if plan.kind is not PlanKind.JOIN else ()))}
     has_api_server = any(
         step.name == StepName.STOP_PROCESSES and isinstance(step.act, Script) and step.act.values.get("port")

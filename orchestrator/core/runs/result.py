@@ -65,7 +65,7 @@ class StepResult:
         )
 
     def __str__(self) -> str:
-        return f"{self.step.id}: {self.reason}"
+        return f"{self.step.host}: {self.step.title}: {self.reason}"
 
 
 @dataclass(slots=True)

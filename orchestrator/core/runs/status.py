@@ -142,15 +142,15 @@ def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[
                 code = max(
                     (record for record in records if record.step == step.name), key=lambda record: record.attempt
                 ).exit_code
-                return ProgressState.DOUBT, f"{step.name} failed with exit status {code}"
+                return ProgressState.DOUBT, f"failed with exit status {code}: {step.title}"
             case PriorResult.DIED if any(
                 record.step == step.name and record.state is ActionState.RUNNING for record in records
             ):
-                return ProgressState.RUNNING, f"{step.name} is running"
+                return ProgressState.RUNNING, f"running: {step.title}"
             case PriorResult.DIED:
-                return ProgressState.DOUBT, f"{step.name} began but did not end"
+                return ProgressState.DOUBT, f"began but did not end: {step.title}"
             case PriorResult.NEVER:
-                return ProgressState.LEFT, f"next is {step.name}" if index else ""
+                return ProgressState.LEFT, f"still to do: {step.title}" if index else ""
     return ProgressState.DONE, ""
 
 
@@ -179,7 +179,7 @@ def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str
             if may_have_no_marker or is_late or step.host not in checked or step.host in messages:
                 continue
             if judge_past(step, records.get(step.host, ())) is not PriorResult.DONE:
-                problem = f"{step.name} was done, but its marker is missing"
+                problem = f"phase {phase.name} was done, but its marker is missing"
                 messages[step.host] = (
                     f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are made up"
                 )

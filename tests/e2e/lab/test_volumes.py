@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import stat
 import time
@@ -160,7 +161,7 @@ def test_abort_undoes_hook_that_failed_on_one_master(
     failed = laptop.run(*restore(hook_inventory, backup))
 
     assert failed.code == 10, failed
-    assert f"volumes.hook/{MASTERS[1].name}: failed (exit 3): no volume of that name" in failed.error
+    assert re.search(rf"{MASTERS[1].name}: run .*: failed \(exit 3\): no volume of that name", failed.error, re.DOTALL)
     assert "`resume` runs it again" in failed.error and "--volumes-done" in failed.error
     assert_down(hooked)
     (run,) = truth.runs(hooked)

@@ -19,7 +19,8 @@ def help_pages() -> Iterator[tuple[str, str]]:
     todo: list[tuple[tuple[str, ...], Any]] = [((), load_all_commands())]
     while todo:
         words, command = todo.pop()
-        result = CliRunner().invoke(app, (*words, "--help"), prog_name="orchestrator", terminal_width=80)
+        # Click leaves the last two columns of a terminal free.
+        result = CliRunner().invoke(app, (*words, "--help"), prog_name="orchestrator", terminal_width=78)
         yield " ".join((*words, "--help")), result.stdout
         todo += [((*words, name), child) for name, child in getattr(command, "commands", {}).items()]
 

@@ -58,7 +58,7 @@ def plan_abort(target: UndoTarget) -> tuple[Phase, ...]:
 def _revert_phase(target: UndoTarget) -> Phase:
     return undo_phase(
         PhaseName.COMMIT,
-        "put the old data back in its place, and make sure that etcd starts on nothing else",
+        "put the old data back, and let etcd start on nothing else",
         (step for master in target.masters for step in _revert_steps(target, master)),
         requires=probe_all(target.masters, target.unstarted_query),
         barrier=probe_all(target.masters, target.untouched_query),

@@ -25,7 +25,7 @@ from orchestrator.core.plans.steps import equal_data_probe, query_script, step_d
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
-from orchestrator.core.text import join_names
+from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, suggest_command
 
@@ -275,14 +275,16 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
                 if any(leftovers.paths for leftovers in by_host.values())
             ]
         )
-        others = (f"the files and kept data of earlier runs that were undone or replaced: {names}",) if names else ()
+        others = (
+            (f"the files and kept data of earlier runs that can no longer be rolled back: {names}",) if names else ()
+        )
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the rollback: without the deleted data, run {run} can no longer be rolled back", *others)
     if kind is not PlanKind.ROLLBACK or restored is None:
         return ()
     newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
-    since = f": {newest - restored.revision} revisions" if newest > restored.revision else ""
+    since = f": {pluralize(newest - restored.revision, 'revision')}" if newest > restored.revision else ""
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
         _revision_warning(target, newest or restored.revision),
@@ -290,8 +292,8 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     ]
     if empty := join_names([master.name for master in target.masters_without_data]):
         texts.append(
-            f"{empty} had no old data, and gets an empty volume: it is started once the others have a quorum, but "
-            "rejoins only with `orchestrator join`"
+            f"{empty} had no old data, and {agree(len(target.masters_without_data), 'gets', 'each gets')} an empty "
+            "volume: it is started once the others have a quorum, but rejoins only with `orchestrator join`"
         )
     # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
     return (*texts, *left_out_warnings(target.inventory, "aided"))
@@ -302,7 +304,7 @@ def _revision_warning(target: UndoTarget, newest: int) -> str:
 
     A rollback puts etcd's files back unchanged. Only a new restore could increase (bump) their revision.
     """
-    back = f"revisions go back, from {newest} to those of the old data, without a bump"
+    back = f"revisions go back, from {newest} to those of the old data"
     if target.inventory.policies.workers.restart is Restart.NONE:
         restarts = "this run restarts every container on the masters, and by your policy none on the workers"
     else:

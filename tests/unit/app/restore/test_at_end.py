@@ -51,8 +51,8 @@ def session(monkeypatch):
     ],
 )
 def test_next_saves_the_writes(saved, recommended, default, session, printed):
-    text = printed(print_plan, commands._with_commands(PlanPreview(DOWN, brief=True), session, saved))
-    assert f"instead  {HINT}\nnext: orchestrator {recommended}\n  or: orchestrator {default}\n" in text
+    text = printed(print_plan, commands._with_commands(PlanPreview(DOWN), session, saved))
+    assert f"instead   {HINT}\nnext: orchestrator {recommended}\n  or: orchestrator {default}\n" in text
     assert_next_steps(TYPED, 0, text)
 
 
@@ -66,7 +66,7 @@ async def test_prompt_names_the_command_that_saves_the_writes(session, capsys):
         await commands._confirm_restore(session, DOWN)
     hint, command = capsys.readouterr().err.splitlines()[-2:]
     assert hint.endswith(HINT)
-    assert command.strip() == raised.value.next_command("c.yml", TYPED)
+    assert command.removeprefix("to lose less: ") == raised.value.next_command("c.yml", TYPED)
     assert shlex.split(command)[-2:] == ["--at", "end"]
 
 
@@ -94,7 +94,7 @@ def test_runbook_names_the_way_to_save_the_writes():
         (
             {"end_note": "a gap"},
             True,
-            [f"everything written after revision {REVISION}: 2809 revisions; the live cluster is at 51022", "a gap"],
+            [f"everything written after revision {REVISION}: 2,809 revisions", "a gap"],
         ),
     ],
 )
@@ -103,5 +103,6 @@ def test_loss_after_a_replay_is_stated_once(changes, is_live, lost):
     described = describe_data_loss(snapshot_facts(), masters(quorum=is_live), replay)
     plan = DOWN.model_copy(update={"replay": replay, "lost": described, "wal_hint": "", "cost": Cost(reason="down")})
     lines = (*subject_lines(plan), *summary_lines(plan))
-    assert [text for _, text in summary_lines(plan)[1:-1]] == lost
+    labels = [label for label, _ in lines]
+    assert [text for _, text in lines[labels.index("lost") : labels.index("outage")]] == lost
     assert "left out" not in dict(lines)

@@ -159,7 +159,7 @@ def test_saved_bump_is_stale_once_a_tool_or_the_cluster_changes() -> None:
     auto, capable = with_policy("auto"), at_revision(masters_with("3.5.16"), REVISION)
     assert stale_bump_reason(bump, auto, capable, MANUAL) == ""
     assert stale_bump_reason(None, auto, masters_with("3.5.1"), MANUAL) == ""
-    assert "can no longer bump" in stale_bump_reason(bump, auto, masters_with("3.5.1"), MANUAL)
+    assert "can no longer raise" in stale_bump_reason(bump, auto, masters_with("3.5.1"), MANUAL)
     assert "clients have seen" in stale_bump_reason(bump, auto, at_revision(capable, REVISION + AUTO_REVISIONS), MANUAL)
 
 

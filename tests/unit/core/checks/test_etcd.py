@@ -127,7 +127,7 @@ def test_master_whose_tool_cannot_bump_is_reported_with_a_remedy() -> None:
     """If one of three masters cannot bump, none does, and the plan reports this before anything changes."""
     (finding,) = run_checks(snapshot_of("3.5.0"), with_etcd("3.5.16", replace(ETCDUTL, version="3.5.9")))
     assert (finding.name, finding.host, finding.severity) == ("no-bump", SECOND, Severity.WARN)
-    assert "/usr/bin/etcdutl (3.5.9) cannot bump the revision, so no master will" in finding.what
+    assert "/usr/bin/etcdutl (3.5.9) cannot raise the revision, so no master will" in finding.what
     assert "--etcdutl FILE" in finding.remedy
 
 

@@ -342,7 +342,7 @@ def test_data_loss_description() -> None:
     snapshot = snapshot_facts()
     assert "no member responds" in describe_data_loss(snapshot, masters())[0]
     assert describe_data_loss(snapshot, masters(quorum=True)) == (
-        f"everything written after revision {REVISION}: 2809 revisions; the live cluster is at 51022",
+        f"everything written after revision {REVISION}: 2,809 revisions",
     )
     newer = snapshot.model_copy(update={"revision": 60_000})
     assert ": 0 revisions" in describe_data_loss(newer, masters(quorum=True))[0]

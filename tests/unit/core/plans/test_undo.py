@@ -224,7 +224,7 @@ def test_rollback_restarts_all_containers_because_it_cannot_bump(policy: Restart
     assert isinstance(probe.looks[0].call, Script)
     assert probe.looks[0].call.values["how"] == how
     assert any(
-        "without a bump: this run restarts every container" in text
+        "of the old data: this run restarts every container" in text
         for text in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 

@@ -8,7 +8,7 @@ from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import disrupts_more, merge_workers, replan_workers, workers_differ
-from orchestrator.core.report.plan import consequence_lines, plan_footer
+from orchestrator.core.report.plan import consequence_lines, plan_headline, summary_lines
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.support.builders import inventory, masters, plan, scripts
@@ -27,10 +27,10 @@ def replanned(restore, current):
 @pytest.mark.parametrize("bump", [None, BUMP])
 def test_confirmation_warns_of_reboot_without_drain(bump):
     restore = plan().model_copy(update={"bump": bump})
-    text = " ".join(line for _, line in consequence_lines(restore, brief=True))
-    assert "2 workers will reboot, without a drain" in text
+    text = " ".join(line for _, line in summary_lines(restore))
+    assert "2 workers, without a drain" in text
     assert ("restart: services" in text) is bool(bump)
-    assert "2 workers to reboot" in plan_footer(restore)
+    assert "2 workers to reboot" in plan_headline(restore)
 
 
 def test_confirmation_of_service_restart_does_not_mention_reboot():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
@@ -46,16 +47,16 @@ def plan(cost: Cost) -> Plan:
 
 def cost_section(text: str) -> str:
     """Return the section of a printed plan that describes the data loss."""
-    return text[text.index("What it costs") : text.index("Before you confirm")]
+    return text[re.search("What it costs|Plan: ", text).start() :]
 
 
 def test_cost_matches_golden_file(printed: Printed) -> None:
-    assert_golden("cost-80.txt", cost_section(printed(print_plan, PlanPreview(plan(COST)))))
+    assert_golden("cost-80.txt", cost_section(printed(print_plan, PlanPreview(plan(COST), shows_steps=True))))
 
 
 def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
     text = cost_section(printed(print_plan, PlanPreview(plan(COST), rows=ROWS, lists_objects=True), width=200))
-    lines = [line.strip() for line in text.splitlines() if line.startswith("    ")]
+    lines = [line.strip() for line in text.partition("Plan: ")[0].splitlines() if line.startswith("    ")]
     assert lines == [
         "+ configmaps shop/cart",
         "+ configmaps shop/prices",
@@ -73,8 +74,8 @@ def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
 
 def test_skipped_comparison_shows_reason(printed: Printed) -> None:
     text = cost_section(printed(print_plan, PlanPreview(plan(Cost(reason="no member responds"))), width=200))
-    assert "compared  nothing: no member responds" in text
-    assert "objects" not in text
+    assert "which objects is unknown: no member responds" in text
+    assert "will be deleted" not in text
 
 
 def test_absence_of_changes_is_stated(printed: Printed) -> None:

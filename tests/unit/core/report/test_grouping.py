@@ -52,7 +52,7 @@ def test_identical_findings_are_grouped(printed: Printed) -> None:
     text = printed(print_findings, [finding(name, "no response") for name in WORKERS], WORKERS, width=120)
     assert len(text.splitlines()) < 8
     assert "worker-3 and 197 more" in text
-    assert "200 warnings; 0 of 200 hosts are fine." in text
+    assert "0 blockers, 1 warning; 0 of 200 hosts are fine." in text
 
 
 def test_warnings_are_truncated_but_blockers_are_not(printed: Printed) -> None:
@@ -73,8 +73,8 @@ def test_status_shows_repeated_reason_once(printed: Printed) -> None:
         RunStatus(plan, records, {}, summarize_status(plan, records, {}), inventory="prod-1.yml"),
         width=200,
     )
-    assert "worker-1, worker-2, worker-3 and 117 more: workers.restart is running" in text
-    assert text.count("is running") == 1
+    assert "worker-1, worker-2, worker-3 and 117 more: running: reboot" in text
+    assert text.count("running: reboot") == 1
 
 
 def test_error_lists_only_first_failures() -> None:

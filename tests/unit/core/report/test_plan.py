@@ -15,6 +15,7 @@ from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, Vo
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Judge, Plan, PlanKind, Reboot
+from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.workers import WorkerRestartPlanner
 from orchestrator.core.report.plan import NO_RETURN_LABEL, PlanPreview
 from orchestrator.core.text import shell_line
@@ -78,7 +79,9 @@ def test_point_of_no_return_precedes_start_phase(printed: Printed, full_plan: Pl
 
 def test_brief_plan_fits_on_a_screen(printed: Printed, full_plan: Plan) -> None:
     """The brief plan precedes the confirmation prompt. It shows every phase and all data loss, but no steps."""
-    assert len(printed(print_plan, PlanPreview(full_plan, brief=True), width=120).splitlines()) <= 50
+    text = printed(print_plan, PlanPreview(full_plan), width=80)
+    assert len(text.splitlines()) <= 60
+    assert [word for word in ("barrier", "bump", *StepName) if word in text] == []
 
 
 def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
@@ -95,7 +98,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
             "estimate": estimate,
         }
     )
-    text = printed(print_plan, PlanPreview(plan))
+    text = printed(print_plan, PlanPreview(plan, shows_steps=True))
     assert text.startswith("Restart the workers of prod-1\n")
     assert NO_RETURN_LABEL not in text
     assert "2 hosts at a time; no more batches after a failure" in text
@@ -164,7 +167,7 @@ def test_long_names_are_never_truncated(printed: Printed) -> None:
     plan = builders.plan(
         cluster.model_copy(update={"hosts": hosts}), facts_by_host, overrides=frozenset(("quorum-healthy",))
     )
-    text = printed(print_plan, PlanPreview(plan))
+    text = printed(print_plan, PlanPreview(plan, shows_steps=True))
     row = text[text.index("2/13 safeguard") : text.index("3/13 stage")]
     assert names["master-1"] in row
 
@@ -172,7 +175,7 @@ def test_long_names_are_never_truncated(printed: Printed) -> None:
 @pytest.mark.parametrize("width", [40, 80])
 def test_paths_are_never_split(printed: Printed, full_plan: Plan, width: int) -> None:
     """An operator might copy half of a path into a command that deletes."""
-    text = printed(print_plan, PlanPreview(full_plan), width=width)
+    text = printed(print_plan, PlanPreview(full_plan, shows_steps=True), width=width)
     kept = f"{builders.DATA}.kr-{builders.RUN}"
     assert text.count(kept) == text.count(f"{builders.DATA}.kr-") >= 2
 
@@ -186,7 +189,7 @@ def test_hook_is_shown_with_its_environment(printed: Printed, location: HookPlac
     )
     plan = plan.model_copy(update={"volumes": volumes})
     text, verbose = (
-        printed(print_plan, PlanPreview(plan), width=120),
+        printed(print_plan, PlanPreview(plan, shows_steps=True), width=120),
         printed(print_plan, PlanPreview(plan, verbose=1), width=120),
     )
     steps = text.partition("What happens")[2]

@@ -173,7 +173,7 @@ def test_status_json() -> None:
         ["master-3"],
         [],
     )
-    assert stop["reasons"]["master-3"] == "stop.unit.kublr began but did not end"
+    assert stop["reasons"]["master-3"] == "began but did not end: stop kublr.service"
     assert document["holders"]["master-1"]["silent_s"] == 75
     assert document["history"][2] == {"kind": "torn", "line": 31}
 

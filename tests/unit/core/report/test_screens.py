@@ -28,11 +28,11 @@ WIDTH = 80
 
 
 def show_plan(console: Console) -> None:
-    print_plan(console, PlanPreview(PLAN, next_command=NEXT))
+    print_plan(console, PlanPreview(PLAN, shows_steps=True, next_command=NEXT))
 
 
 def show_brief(console: Console) -> None:
-    print_plan(console, PlanPreview(PLAN, brief=True))
+    print_plan(console, PlanPreview(PLAN, next_command=NEXT))
 
 
 def show_check(console: Console) -> None:

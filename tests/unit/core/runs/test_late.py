@@ -83,7 +83,7 @@ def test_late_master_is_not_released_before_api_phase() -> None:
 
 def test_late_master_without_hold_marker_counts_as_reset() -> None:
     late = records("master-1", "master-2", before=NAMES.index(PhaseName.STOP))
-    assert missing_markers(PLAN, late)["master-3"].startswith("stop.hold was done")
+    assert missing_markers(PLAN, late)["master-3"].startswith("phase stop was done")
 
 
 def test_single_master_cannot_mark_another_late() -> None:

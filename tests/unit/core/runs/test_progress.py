@@ -188,7 +188,7 @@ def test_step_failures_map_to_error_and_exit_code(
     actual = step_failure_error(phase, failures, "r1")
     assert (type(actual), actual.exit_code) == (error, code)
     assert actual.message.startswith(
-        one_per_line(phase, [f"{failure.step.id}: {failure.reason}" for failure in failures])
+        one_per_line(phase, [f"{failure.step.host}: {failure.step.title}: {failure.reason}" for failure in failures])
     )
     assert ("`status` shows the other ways" in actual.message) is (code == 20)
     assert actual.next_step == (suggest_command("status") if code == 11 else suggest_command("resume", "r1"))
@@ -250,7 +250,7 @@ def test_run_is_open_until_last_step_is_done() -> None:
     assert not summarize_status(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
     assert summarize_status(PLAN, done, {}).choices[0].command == suggest_command("resume", PLAN.run)
-    assert phase_states(PLAN, done)[-1].reasons == {"master-2": "next is release.claim"}
+    assert phase_states(PLAN, done)[-1].reasons == {"master-2": "still to do: release the host"}
 
 
 def test_undone_run_cannot_be_resumed() -> None:
@@ -282,7 +282,7 @@ def test_master_reverted_to_earlier_state_is_detected() -> None:
     done["master-3"] = [marker for marker in done["master-3"] if marker.step != "keep.copy"]
     missing = missing_markers(PLAN, done)
     assert list(missing) == ["master-3"]
-    assert missing["master-3"].startswith("keep.copy was done, but its marker is missing")
+    assert missing["master-3"].startswith("phase keep was done, but its marker is missing")
 
 
 def test_unfinished_step_of_current_phase_is_not_a_missing_marker() -> None:
