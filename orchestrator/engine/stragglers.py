@@ -25,7 +25,7 @@ from orchestrator.core.runs.late import (
 )
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StepResult
-from orchestrator.core.text import join_names
+from orchestrator.core.text import agree, join_names
 from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
 from orchestrator.errors import HaltedError
 from orchestrator.ports import Clock, Remote, Reporter
@@ -188,7 +188,8 @@ class Stragglers:
         """Raise HaltedError if any master is still late, because the run is then not complete."""
         if self.hosts:
             names = join_names(sorted(self.hosts))
-            text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
+            verb, them = agree(len(self.hosts), "is", "are"), agree(len(self.hosts), "it", "them")
+            text = f"{names} {verb} not started yet: the others serve without {them}; resume the run when ready"
             # `resume` reads the plan from the masters. The late master's copy may predate a --without option, so the
             # suggested command repeats those options.
             raise HaltedError(text, suggest_resume(self.plan.run, *without_options(self.plan)))

@@ -206,6 +206,7 @@ def _is_torn(rest: memoryview) -> bool:
 
 
 def decode_entry(record: memoryview) -> RaftEntry:
+    """Decode the data of an entry record. Raises ``WireError``."""
     try:
         entry = parse_entry(record.tobytes())
     except DecodeError as error:

@@ -51,7 +51,10 @@ Variant = Callable[[Bench], ReportedResult]
 def run_product(bench: Bench) -> ReportedResult:
     """Run `orchestrator restore` as an operator would."""
     restore = bench.scene.restore_by(bench.scene.with_policies("bench", {}))
-    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*restore, "--json") as process:
+    with (
+        tempfile.TemporaryDirectory() as home,
+        Laptop(Path(home), None).start(*restore, "--json", logs_steps=False) as process,
+    ):
         started_s = time.monotonic()
         process.until(" api: ")
         proof_s, result = time.monotonic() - started_s, process.end()

@@ -117,7 +117,7 @@ def _outage_bar(report: RunReport, scale: TimeScale) -> TimelineBar | None:
 def _ticks(report: RunReport, scale: TimeScale) -> Iterator[tuple[float, str]]:
     """Yield the start of each attempt as a position in percent and a time of day."""
     for attempt in report.attempts:
-        yield round(scale.position(attempt.began_s) / TIMELINE_WIDTH * 100, 1), format_utc(attempt.began_s)[11:19]
+        yield round(scale.position(attempt.began_s) / TIMELINE_WIDTH * 100, 1), format_utc(attempt.began_s)[11:]
 
 
 def _load_template(templates: Mapping[str, str], name: str) -> Template:
