@@ -92,11 +92,10 @@ class SaveRequest:
 
 async def save_replay(request: SaveRequest, session: Session) -> SavedReplay:
     snapshot = await load_snapshot(request.snapshot, session)
-    assert snapshot.replay is not None
+    assert snapshot.replay is not None and snapshot.facts is not None
     with interruptible():
         save_snapshot(snapshot, request.to)
-        facts = open_snapshot(request.to).facts
     if not snapshot.replay.is_confirmed:
         advice = "delete it, and replay again with -i or --etcd FILE"
         session.warn(f"no real etcd has confirmed {request.to}, so `restore` will refuse it; {advice}")
-    return SavedReplay(str(request.to), facts, snapshot.replay)
+    return SavedReplay(str(request.to), snapshot.facts, snapshot.replay)

@@ -141,6 +141,7 @@ async def write_replayed(
         metadata=_inherit_metadata(source, base, facts),
         replay=replay_facts,
         point_options=tuple(replay_facts.options),
+        facts=facts,
     )
 
 

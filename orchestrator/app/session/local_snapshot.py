@@ -11,6 +11,7 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Reporter
 
 LAPTOP = "laptop"
@@ -28,6 +29,7 @@ class ReadableSnapshot:
         replay: How the file was made from the snapshot at ``address`` and the WAL, if it was.
         point_options: The command-line options that select the same moment again, if the file is of a chosen moment.
         spool: The spool that has the file, if it is a copy.
+        facts: What was read back from a replayed file.
     """
 
     path: Path
@@ -37,6 +39,7 @@ class ReadableSnapshot:
     replay: ReplayFacts | None = None
     point_options: tuple[str, ...] = ()
     spool: Spool | None = None
+    facts: SnapshotFacts | None = None
 
 
 @contextmanager
