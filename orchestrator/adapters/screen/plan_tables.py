@@ -40,7 +40,7 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     shows_steps = preview.shows_steps or bool(preview.verbose)
     resource_costs = preview.rows if preview.lists_objects else ()
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
-    print_labelled(console, render.subject_lines(plan))
+    print_labelled(console, (*render.subject_lines(plan), *render.consequence_lines(plan, brief=not shows_steps)))
     print_heading(console, "What happens")
     if shows_steps:
         _print_phases(console, plan, preview.verbose)
@@ -50,9 +50,6 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_phase_titles(console, plan)
     if preview.verbose > 1:
         _print_scripts(console, plan)
-    if consequences := render.consequence_lines(plan, brief=not shows_steps):
-        console.print()
-        print_labelled(console, consequences)
     if plan.findings:
         print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)

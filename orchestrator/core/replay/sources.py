@@ -159,7 +159,5 @@ def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource],
         else:
             amount = f"up to {pluralize(last_index - index, 'write')}"
         until = format_utc(source.written_s)
-        return (
-            amount and f"`--at end` would save {amount}, until {until}: the WAL in {source} reaches past the snapshot"
-        )
+        return amount and f"`--at end` would save {amount}, until {until}, from the WAL in {source}"
     return ""

@@ -18,7 +18,7 @@ from orchestrator.core.model.cost import (
     ResourceCost,
 )
 from orchestrator.core.report.losses import durable_resources, summarize_losses
-from orchestrator.core.text import pluralize, printable
+from orchestrator.core.text import format_duration, pluralize, printable
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 """The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
@@ -43,12 +43,14 @@ _NOTABLE_CHANGES = (
 
 
 def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines that say what was compared."""
+    """Return labelled lines that say what was compared, and how much time is lost."""
     if cost.compared_with:
         compared = f"{pluralize(cost.live_keys, 'live key')} of {cost.compared_with} at revision {cost.live_revision}"
     else:
         compared = f"nothing: {cost.reason}"
     lines = [("compared", compared)]
+    if cost.lost_s is not None:
+        lines.append(("time lost", format_duration(cost.lost_s)))
     if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
         lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))

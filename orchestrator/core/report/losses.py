@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import format_duration, pluralize, printable
+from orchestrator.core.text import pluralize, printable
 
 MAX_WORST_LOSSES = 5
 """The most losses that the summary describes."""
@@ -120,8 +120,5 @@ def describe_losses(plan: Plan, *, names_objects: bool = True) -> tuple[str, ...
     if plan.cost is None or (plan.replay and not plan.cost.compared_with):  # the WAL shows what is lost
         return plan.lost
     summary = summarize_losses(plan.cost)
-    lost = plan.lost
-    if lost and plan.cost.lost_s:
-        lost = (f"about {format_duration(plan.cost.lost_s)} of changes; {lost[0]}", *lost[1:])
     names = (*summary.worst, *summary.returning) if names_objects else ()
-    return (*lost, format_loss_counts(plan.cost), *names)
+    return (*plan.lost, format_loss_counts(plan.cost), *names)

@@ -229,11 +229,12 @@ def describe_old_data(plan: Plan) -> str:
 def consequence_lines(plan: Plan, *, brief: bool = False) -> Lines:
     """Return the lines that say what is not restored, what must be restarted, and where the old data is kept.
 
-    With ``brief``, the explanations are omitted.
+    With ``brief``, the explanations are omitted, and so are volumes if there are none.
     """
     lines = list[tuple[str, str]]()
     if plan.snapshot:
-        lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan)]
+        if not brief or plan.volumes or plan.inventory.policies.volumes is not Volumes.NONE:
+            lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan)]
         lines += [] if brief else [("", BACKUP_SCOPE_NOTE)]
         lines += [("restarts", _describe_restarts(plan))]
         lines += [] if brief or plan.bump else [("", NO_BUMP_NOTE)]

@@ -155,7 +155,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
     async with open_cluster(declared) as cluster:
         planned = await plan_put_back(cluster, archive)
         assert planned.plan is not None
-        with pytest.raises(HaltedError, match=r"commit\.files/master-2: failed"):
+        with pytest.raises(HaltedError, match=r"commit: master-2: write .*: failed"):
             await execute.run_plan(cluster, planned.plan)
         (tmp_path / "master-2/etc").unlink()
         await execute.resume(execute.ResumeRequest(), Session.on(cluster))  # nobody confirms
