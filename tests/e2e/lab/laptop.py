@@ -62,15 +62,16 @@ class Process:
 
     @property
     def progress_output(self) -> str:
-        """The progress output (stderr) so far."""
-        return (self.folder / "err").read_text(errors="replace")
+        """The log so far, without the indented lines of the plan, which name the same phases and steps."""
+        return re.sub(r"(?m)^ .*\n?", "", self._read("err"))
+
+    def _read(self, stream: str) -> str:
+        return (self.folder / stream).read_text(errors="replace")
 
     def end(self) -> FinishedCommand:
         """Wait for the command to exit, sampling its memory use meanwhile."""
         self._watch(lambda: False, "end")
-        ended = FinishedCommand(
-            self.command, self.popen.wait(), (self.folder / "out").read_text(errors="replace"), self.progress_output
-        )
+        ended = FinishedCommand(self.command, self.popen.wait(), self._read("out"), self._read("err"))
         if self.typed:
             assert_next_steps(self.typed, ended.code, ended.out, ended.err)
         return ended

@@ -47,7 +47,7 @@ def test_listing_skips_incomplete_directories():
 
 def test_hint_counts_revisions_if_a_member_runs_and_otherwise_entries():
     assert hint(LIVE, live_revision=9) == (
-        "`--at end` would save 7 revisions, until 2030-01-31T14:00:00Z: the WAL in m1:/wal reaches past the snapshot"
+        "`--at end` would save 7 revisions, until 2030-01-31T14:00:00Z, from the WAL in m1:/wal"
     )
     assert "up to 20 writes" in hint(LIVE)
     assert "up to 20 writes" in hint(PURGED, ARCHIVE)
