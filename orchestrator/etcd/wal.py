@@ -177,6 +177,16 @@ def commit_frame(end: WalEnd) -> bytes:
     return encode_frame(STATE, state, end.crc)[0]
 
 
+def restart_frames(end: WalEnd) -> bytes:
+    """Like ``commit_frame``, but also make etcd apply the WAL from its first entry.
+
+    etcd 3.7 starts at the WAL's last record of a Raft snapshot, even if the snapshot's file and the database are gone
+    (server/etcdserver/bootstrap.go, recoverSnapshot). So repeat the record with which a new WAL begins.
+    """
+    frame, crc = encode_frame(SNAPSHOT, wire.encode((1, 0), (2, 0)), end.crc)
+    return frame + commit_frame(replace(end, crc=crc))
+
+
 def encode_frame(kind: int, data: bytes, previous_crc: int) -> tuple[bytes, int]:
     """Return the frame of one record, and the checksum that the next record continues."""
     crc = crc32c(data, previous_crc)

@@ -18,7 +18,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import ResponseError
-from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end
+from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end, restart_frames
 
 _MAX_NAME_BYTES = 255
 MAX_WAL_FILE_BYTES = 72 << 20
@@ -103,6 +103,7 @@ def rank_candidates(candidates: Sequence[SalvageCandidate]) -> tuple[SalvageCand
 
 def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -> Mapping[str, str]:
     """Return the named values for the script `backup/salvage.sh`. ``binary`` is the etcd executable that it runs."""
+    frames = restart_frames(candidate.end) if candidate.starts_empty else commit_frame(candidate.end)
     return {
         "program": binary,
         "name": etcd.member,
@@ -114,6 +115,6 @@ def salvage_values(candidate: SalvageCandidate, etcd: EtcdConfig, binary: str) -
         "sha256": candidate.sha256,
         "quota": str(etcd.quota_bytes),
         "offset": str(candidate.end.offset),
-        "record": b64encode(commit_frame(candidate.end)).decode(),
+        "record": b64encode(frames).decode(),
         "seconds": str(timeouts.COPY_S),
     }
