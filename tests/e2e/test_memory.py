@@ -53,10 +53,11 @@ def three_hosts() -> Iterator[Path]:
 def test_memory_does_not_grow_with_snapshot() -> None:
     small, large = (make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=value_bytes) for value_bytes in (130, 3000))
     assert large.stat().st_size > 15 * small.stat().st_size
-    peaks = {}
+    # glibc keeps freed buffers in an arena for each thread, which adds a few megabytes at random.
+    peaks, environment = {}, os.environ | {"MALLOC_ARENA_MAX": "1"}
     for snapshot in (small, large):
         with three_hosts() as inventory:
             argv = [sys.executable, "-m", "tools.bench.laptop", str(inventory), str(snapshot)]
-            peaks[snapshot] = measure_command(argv, os.environ).anonymous_bytes
+            peaks[snapshot] = measure_command(argv, environment).anonymous_bytes
     assert peaks[large] < MAX_BYTES
     assert max(peaks.values()) / min(peaks.values()) < MAX_SPREAD
