@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
+
+import pytest
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
@@ -17,9 +20,16 @@ from tests.support.snapshots import ETCDUTL, PREFIX
 MANUAL = ("--strategy", "manual")
 
 
-def test_resumed_manual_restore_matches_aided_restore(scene: Scene) -> None:
+@pytest.fixture
+def without_bump(inventory) -> Path:
+    """A bump compacts the backup's revision, at which these tests compare the HashKV."""
+    policies = {"volumes": "none", "workers": {"restart": "none"}, "bump_revision": "off"}
+    return inventory(lambda document: document.update(policies=policies))
+
+
+def test_resumed_manual_restore_matches_aided_restore(scene: Scene, without_bump: Path) -> None:
     """Both strategies give the same keys, values and HashKV from one snapshot, but different cluster IDs."""
-    lab = scene.lab
+    scene, lab = replace(scene, inventory=without_bump), scene.lab
     scene.write_after_backup()
     lab.damage(MASTERS[1].name)  # no etcd runs there, so the tool is taken from the image
     plan = json.loads(scene.laptop.run("plan", *scene.restore[1:-2], *MANUAL, "--json").out)["plan"]
@@ -60,13 +70,15 @@ def test_manual_restore_is_aborted_and_rolled_back(scene: Scene) -> None:
     scene.assert_as_before()
 
 
-def test_staging_does_not_starve_live_etcd(fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup) -> None:
+def test_staging_does_not_starve_live_etcd(
+    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, without_bump: Path
+) -> None:
     """No election happens while the new data is restored next to the live etcd, even when the laptop crashes.
 
     After another laptop has resumed the run, no temporary files remain in the volume.
     """
     plan = Path(laptop.home.parent / "restore.plan")
-    arguments = ("-i", fresh.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
+    arguments = ("-i", without_bump, "--snapshot", backup.path, "--override", "quorum-healthy")
     planned = laptop.run("plan", *arguments, *MANUAL, "-o", plan)
     assert planned.code == 0, planned
     terms = {term(fresh, master.name) for master in MASTERS}
@@ -76,7 +88,7 @@ def test_staging_does_not_starve_live_etcd(fresh: Lab, laptop: Laptop, other_lap
         process.kill()
     assert {term(fresh, master.name) for master in MASTERS} == terms, "no election after the crash"
     truth.expire_heartbeat(fresh)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", fresh.inventory)
+    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", without_bump)
     assert resumed.code == 0, resumed
     assert {hashkv.hash for hashkv in truth.hashes(fresh, backup.revision)} == {backup.hash}
     for master in MASTERS:
