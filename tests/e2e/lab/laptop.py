@@ -19,7 +19,10 @@ from tests.support.next_steps import all_commands, assert_next_steps
 PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
-_RUN_COMMANDS = ("restore", "apply", "resume", "abort", "rollback", "finish", "join", "put-back", "restart-workers")
+_RUN_COMMANDS = (
+    *("restore", "apply", "resume", "restart-workers", "abort", "rollback", "finish"),
+    *("join", "reinit", "put-back"),
+)
 all_commands()  # load them now, and not while a benchmark times a command
 
 

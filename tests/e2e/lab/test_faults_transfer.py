@@ -110,7 +110,7 @@ def refusing_other_masters(scene: Scene, host: str) -> Iterator[None]:
 def test_transfer_falls_back_to_laptop_when_masters_cannot_connect(scene: Scene) -> None:
     saved = scene.laptop.home / "saved.plan"
     _, *arguments, confirm, cluster = scene.restore
-    planned = scene.laptop.run("plan", *arguments, "-o", saved)
+    planned = scene.laptop.run("plan", *arguments, "--steps", "-o", saved)
     assert planned.code == 0, planned
     assert f"this laptop -> {HEAD} -> {MIDDLE} -> {LAST}" in " ".join(planned.out.split())
     with refusing_other_masters(scene, MIDDLE), refusing_other_masters(scene, LAST):
