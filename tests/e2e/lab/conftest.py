@@ -117,6 +117,13 @@ def pausing(inventory: Callable[[Change], Path]) -> Path:
 
 
 @pytest.fixture
+def without_bump(inventory: Callable[[Change], Path]) -> Path:
+    """An inventory for manual restores. A bump would compact the revision at which tests compare the HashKV."""
+    policies = {"volumes": "none", "workers": {"restart": "none"}, "bump_revision": "off"}
+    return inventory(lambda document: document.update(policies=policies))
+
+
+@pytest.fixture
 def thorough(inventory: Callable[[Change], Path]) -> Path:
     """An inventory that gives every phase some work."""
     workers = {"batch": 2, "restart": "services"}

@@ -6,8 +6,6 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
@@ -18,13 +16,6 @@ from tests.e2e.lab.truth import Backup
 from tests.support.snapshots import ETCDUTL, PREFIX
 
 MANUAL = ("--strategy", "manual")
-
-
-@pytest.fixture
-def without_bump(inventory) -> Path:
-    """A bump compacts the backup's revision, at which these tests compare the HashKV."""
-    policies = {"volumes": "none", "workers": {"restart": "none"}, "bump_revision": "off"}
-    return inventory(lambda document: document.update(policies=policies))
 
 
 def test_resumed_manual_restore_matches_aided_restore(scene: Scene, without_bump: Path) -> None:

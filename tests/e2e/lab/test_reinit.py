@@ -38,7 +38,7 @@ def test_reinit_survives_master_reboot(fresh: Lab, laptop: Laptop, other_laptop:
     put_once_leader_exists(lab, SINCE)
     others = [master.name for master in MASTERS if master.name != FAILED]
     cluster_id, before = lab.hashkv(others[0]).cluster_id, truth.boots(lab)
-    shown = laptop.run("reinit", *arguments, "--dry-run")
+    shown = laptop.run("reinit", *arguments, "--dry-run", "--steps")
     assert (shown.code, "reinitialize" in shown.out) == (0, True), shown
     assert not lab.succeeds(FAILED, ["test", "-e", truth.STATE]), "a plan leaves nothing on a host"
 

@@ -74,8 +74,9 @@ def test_complete_run_of_e244001_is_rolled_back(scene):
     scene.assert_as_before()
 
 
-def test_run_of_e244001_past_the_start_is_taken_over(scene):
+def test_run_of_e244001_past_the_start_is_taken_over(scene, without_bump):
     crash_at(scene, "e244001", "start.services acting")
+    scene.inventory = without_bump
     shown = scene.other.run("status", "-i", scene.inventory).out
     (line,) = [line.partition("orchestrator ")[2] for line in shown.splitlines() if "--take-over" in line]
     # While its container is down, the lab's etcd has no image to take a restore tool from.
