@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from pathlib import Path
 
 from tests.e2e.lab import truth
@@ -20,7 +19,8 @@ MANUAL = ("--strategy", "manual")
 
 def test_resumed_manual_restore_matches_aided_restore(scene: Scene, without_bump: Path) -> None:
     """Both strategies give the same keys, values and HashKV from one snapshot, but different cluster IDs."""
-    scene, lab = replace(scene, inventory=without_bump), scene.lab
+    scene.inventory = without_bump
+    lab = scene.lab
     scene.write_after_backup()
     lab.damage(MASTERS[1].name)  # no etcd runs there, so the tool is taken from the image
     plan = json.loads(scene.laptop.run("plan", *scene.restore[1:-2], *MANUAL, "--json").out)["plan"]
