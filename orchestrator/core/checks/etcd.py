@@ -37,6 +37,7 @@ def check_proof_possible(host: Host, facts: HostFacts, snapshot: SnapshotFacts |
     after that proof.
     """
     etcd = facts.member.config
+    live = facts.member.live
     version = facts.member.version
     if is_too_old(version):
         yield block(
@@ -45,6 +46,9 @@ def check_proof_possible(host: Host, facts: HostFacts, snapshot: SnapshotFacts |
     elif needs_snapshot_for_hash(version) and _requires_user(facts, snapshot):
         what = f"etcd {version} is verified by a snapshot, which it refuses to send while its authentication is on"
         yield block("no-proof", host.name, what, "install etcd 3.4.4 or newer on every master")
+    elif needs_snapshot_for_hash(version) and live and live.lacks_gateway and not facts.member.etcdctl:
+        what = f"etcd {version} is verified by a snapshot, but its gateway does not work and there is no etcdctl"
+        yield block("no-proof", host.name, what, "install etcdctl as /usr/local/bin/etcdctl, writable only by root")
     if etcd is None or facts.member.has_quorum:
         return
     if facts.member.refusal:

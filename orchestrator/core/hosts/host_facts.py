@@ -80,6 +80,7 @@ class LiveMember:
         clients: The remote addresses of its open client connections.
         learners: The ``member_key`` of each member that has no vote.
         requires_user: Whether etcd's authentication is enabled, so that requests need a user.
+        lacks_gateway: Whether its HTTP gateway is known to be off or broken.
         ids: The id of each member, by ``member_key``.
         alarms: The active alarms, such as NOSPACE; None if they could not be read.
         used_bytes: The size of its database without the free pages.
@@ -100,6 +101,7 @@ class LiveMember:
     clients: tuple[str, ...] = ()
     learners: frozenset[str] = frozenset()
     requires_user: bool = False
+    lacks_gateway: bool = False
     ids: dict[str, str] = field(default_factory=dict)
     alarms: tuple[str, ...] | None = ()
     used_bytes: int = 0
@@ -243,7 +245,7 @@ class MemberFacts:
         live: The state that the running member reports; None if it does not respond.
         started_new_cluster: Whether the member has started a new, empty cluster. ``live`` is then None.
         refusal: `URL: ERROR` if the member listens at a URL but the TLS handshake fails; otherwise empty.
-        etcdctl: The path of an etcdctl that runs on the host.
+        etcdctl: The path of an etcdctl that runs on the host. It is looked for only after an alarm or a gateway error.
     """
 
     config: EtcdConfig | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from http import HTTPStatus
 
 from orchestrator.core.hosts.encryption import parse_rules
 from orchestrator.core.hosts.host_facts import LiveMember, member_key
@@ -55,7 +56,18 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
         )
     except ResponseError:
         return None
+    live = replace(live, lacks_gateway=_lacks_gateway(live, facts))
     return _with_kube_system(live, parse_http(facts.get("kube_system", "")).body)
+
+
+def _lacks_gateway(live: LiveMember, facts: dict[str, str]) -> bool:
+    """Return whether the gateway is off (404), or fails, as it does if its own member rejects its certificate.
+
+    A timeout proves nothing, and neither does a server error during an outage.
+    """
+    code = parse_http(facts.get("client_status", "")).status
+    is_broken = code >= HTTPStatus.INTERNAL_SERVER_ERROR and live.has_quorum and not live.requires_user
+    return code == HTTPStatus.NOT_FOUND or is_broken
 
 
 def _status(facts: dict[str, str]) -> Status | None:

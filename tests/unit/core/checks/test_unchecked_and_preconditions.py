@@ -10,6 +10,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.encryption import EncryptionRule, decryption_keys
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import Disk
+from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.findings import findings_footer
@@ -120,6 +121,28 @@ def test_etcd_without_hash_endpoint_blocks_only_with_authentication(version, blo
     live = replace(cluster()["master-1"].member.live, version=version)
     assert not findings(cluster(live=live), "no-proof")
     assert bool(findings(cluster(live=live), "no-proof", auth_enabled=True)) == blocked
+
+
+@pytest.mark.parametrize(
+    ("version", "status", "health", "etcdctl", "blocked"),
+    [
+        ("3.4.3", "HTTP/1.0 404 Not Found", "false", "", True),
+        ("3.3.9", "HTTP/1.0 503 Service Unavailable", "true", "", True),
+        ("3.3.9", "HTTP/1.0 503 Service Unavailable", "false", "", False),
+        ("3.4.3", "", "true", "", False),
+        ("3.4.3", "HTTP/1.0 404 Not Found", "true", "/usr/bin/etcdctl", False),
+        ("3.4.4", "HTTP/1.0 404 Not Found", "true", "", False),
+    ],
+)
+def test_old_etcd_needs_a_gateway_or_etcdctl(version, status, health, etcdctl, blocked):
+    bodies = {
+        "peer_members": "[]",
+        "peer_version": f'{{"etcdserver":"{version}","etcdcluster":"3.3.0"}}',
+        "client_health": f'{{"health":"{health}"}}',
+    }
+    responses = {name: f"HTTP/1.0 200 OK\n\n{body}" for name, body in bodies.items()}
+    live = parse_live_member(responses | {"client_status": status})
+    assert bool(findings(cluster(live=live, etcdctl=etcdctl), "no-proof")) == blocked
 
 
 def test_alarm_with_authentication_blocks():
