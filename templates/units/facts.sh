@@ -41,8 +41,8 @@ version=$(query_peer /version | grep -o '"etcdserver":"[0-9A-Za-z.+-]*"' | cut -
 id=$(query_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' -f 2)
 uid=$(query_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
     grep -aoE '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' | head -n 1)
-quorum=true
-case $(query_health | tr -d ' ') in *'"health":"false"'*) quorum=false ;; esac
+quorum=false # unless the member confirms it, as in core/hosts/parse_member.py
+case $(query_health | tr -d ' ') in *'"health":"true"'* | *'"health":true'*) quorum=true ;; esac
 size_and_checksum() { # FILE
     size=$(stat -c %s "$1") || exit 1
     sum=$(sha256sum <"$1") || exit 1

@@ -58,7 +58,7 @@ def check_changes_since_backup(
             can_override=True,
         )
     if not metadata.has_quorum:
-        what = f"the backup was taken from {metadata.host} without a quorum: it may lack writes that other members had"
+        what = f"the backup was taken from {metadata.host} without a confirmed quorum: it may lack newer writes"
         yield warn("no-quorum", "", what, "if another master still has its data, compare `backup --all-masters`")
     for host in inventory.hosts_to_stop:
         checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}

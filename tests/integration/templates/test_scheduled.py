@@ -117,13 +117,6 @@ def test_unavailable_metadata_is_omitted(host: FakeHost, snapshot: Path) -> None
     assert metadata.snapshot.size_bytes == snapshot.stat().st_size
 
 
-def test_metadata_records_lost_quorum(host: FakeHost, snapshot: Path) -> None:
-    """A curl stub responds like a member without a leader."""
-    host.program("curl", """printf 'HTTP/1.0 503 No\\r\\n\\r\\n{"health": "false","reason":"RAFT NO LEADER"}'""")
-    assert run(host, script(host, snapshot)) == 0
-    assert not read_metadata(host).has_quorum
-
-
 def test_backup_succeeds_without_metadata(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
     host.program("kublr", f'cp {snapshot} "$4"; mkdir {host.root}/backups/.facts')

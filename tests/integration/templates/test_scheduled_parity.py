@@ -15,7 +15,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.catalog import backups_to_remove
 from orchestrator.core.backups.wal_archive import parse_archive
 from orchestrator.core.hosts.host_facts import ApiServerFacts
-from orchestrator.core.hosts.parse_member import _encryption_keys
+from orchestrator.core.hosts.parse_member import _encryption_keys, parse_live_member
 from orchestrator.core.model.script_header import COMMAND_FIXES, shell_assignments
 from orchestrator.core.times import DAY_S, HOUR_S
 from tests.integration.templates.host import FakeHost
@@ -128,3 +128,25 @@ def test_encryption_keys_are_named_alike(host: FakeHost, snapshot: Path) -> None
     assert run(host, script(host, snapshot, masters)) == 0
     printed = shell(host, "host/lib/kubernetes/encryption_keys.sh", 'encryption_keys "$config"', config=config)
     assert read_metadata(host).encryption_keys == _encryption_keys(printed) != ()
+
+
+@pytest.mark.parametrize(
+    ("body", "has_quorum"),
+    [
+        ('{"health": "true"}', True),
+        ('{"health":true}', True),
+        ('{"health":"false"}', False),
+        ("busy", False),
+        ("", False),
+    ],
+)
+def test_only_a_confirmed_quorum_counts(host: FakeHost, snapshot: Path, body: str, has_quorum: bool) -> None:
+    header = "HTTP/1.0 200 OK\n\n"
+    response = header + body if body else ""
+    host.program("curl", f"printf %s '{response}'" if response else "exit 28")
+    assert run(host, script(host, snapshot)) == 0
+    version = '{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}'
+    live = parse_live_member(
+        {"peer_members": f"{header}[]", "peer_version": header + version, "client_health": response}
+    )
+    assert read_metadata(host).has_quorum == bool(live and live.has_quorum) == has_quorum
