@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
@@ -27,10 +28,12 @@ async def list_master_archive(remote: Remote, directory: str, scripts: Mapping[s
 def list_local_archive(directory: Path) -> WalArchive:
     """Return the archive in a copy of a master's backup directory. Raises UsageError."""
     try:
-        return parse_archive(list(_describe_files(directory / ARCHIVE_DIRECTORY)))
+        lines = list(_describe_files(directory / ARCHIVE_DIRECTORY))
     except OSError as error:
         next_step = suggest_listing(Path(error.filename or directory))
         raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
+    has_archiver_position = any(line.startswith("next ") for line in lines)
+    return replace(parse_archive(lines), is_uploaded_copy=not has_archiver_position)
 
 
 def _describe_files(archive: Path) -> Iterator[str]:

@@ -85,17 +85,22 @@ class _History:
 
 @dataclass(frozen=True, slots=True)
 class WalArchive:
-    """The contents of an archive, together with the live segments that continue it."""
+    """The contents of an archive, together with the live segments that continue it.
+
+    Attributes:
+        is_uploaded_copy: Whether it has only closed segments. A history is then absent until its first one closes.
+    """
 
     histories: Mapping[str, _History]
     size_bytes: int
+    is_uploaded_copy: bool = False
 
     def coverage(self, backup: str, taken_at_s: int, series: str, segment: str) -> WalCoverage | None:
         """Return how far the WAL reaches past a backup, or None if ``series`` and ``segment`` are not a valid base."""
         base = re.fullmatch(_SEGMENT, f"{series}/{segment}")
         if not base:
             return None
-        history = self.histories.get(base["history"], _History(has_lost_end=True))
+        history = self.histories.get(base["history"], _History(has_lost_end=not self.is_uploaded_copy))
         end = first = int(base["number"], 16)
         while end in history.written_s:
             end += 1

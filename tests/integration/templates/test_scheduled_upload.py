@@ -73,6 +73,25 @@ def test_failed_file_blocks_only_its_metadata_and_is_retried(master: Master) -> 
     assert status(master).summary.startswith("complete")
 
 
+def test_copy_has_a_gap_only_if_a_closed_segment_is_missing(master: Master) -> None:
+    copy = master.host.root / "copy"
+
+    def listed_words() -> set[str]:
+        return set(run_forked(("backup", "list", copy)).out.split()) & {"none", "unbroken", "gap"}
+
+    master.write(0)
+    assert master.archive() == 0
+    master.add_backup(0)
+    upload(master)
+    assert listed_words() == {"none"}
+    master.write(1, 2, 3)
+    assert master.archive() == 0
+    upload(master)
+    assert listed_words() == {"unbroken"}
+    next(copy.rglob(f"{name(1)}.gz")).unlink()
+    assert listed_words() == {"gap"}
+
+
 def test_dead_destination_is_tried_three_times(master: Master) -> None:
     for age_s in range(0, 300, 60):
         master.add_backup(None, age_s)
