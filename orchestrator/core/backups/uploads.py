@@ -58,8 +58,10 @@ class UploadStatus(Frozen):
     @property
     def summary(self) -> str:
         waiting = f"{pluralize(self.pending_files, 'file')} waiting" if self.pending_files else ""
-        if waiting or self.failure:
-            return "; ".join(filter(None, (waiting, self.failure)))
+        if self.failure:
+            return "; ".join(filter(None, (waiting, self.failure, "retention deletes old files even if not uploaded")))
+        if waiting:
+            return waiting
         return "not run yet" if self.good_at_s is None else f"complete as of {format_utc(self.good_at_s)}"
 
 

@@ -54,6 +54,8 @@ def test_refused_command(command: str, words: str) -> None:
 def test_text_nagios_and_metrics_agree(records: str, units: dict[str, str], words: str, failed: int) -> None:
     upload = read_upload_status({"uploader": f"unit up\n{records}", "clock": "10000", "active": "up.timer"} | units)
     statuses = backup_statuses([master_schedule(upload=upload)])
-    assert words in dict(status_lines(statuses, {}))["master-1 upload"]
+    line = dict(status_lines(statuses, {}))["master-1 upload"]
+    assert words in line
+    assert ("retention deletes" in line) == bool(failed)
     assert nagios_result(statuses, {}, warn_after_s=9000, critical_after_s=9000).code == failed
     assert f'upload_failed{{cluster="a",host="master-1"}} {failed}' in prometheus_metrics("a", statuses)
