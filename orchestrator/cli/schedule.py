@@ -9,7 +9,7 @@ import typer
 
 from orchestrator.adapters.screen.backup_tables import print_schedule_change
 from orchestrator.adapters.screen.layout import print_lines
-from orchestrator.adapters.screen.reporters import stdout_console
+from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
 from orchestrator.adapters.stores.age import read_public_keys
 from orchestrator.app.backups import schedules
 from orchestrator.app.session.session import Session
@@ -79,7 +79,9 @@ def schedule(
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
 
     def preview(change: ScheduleChange) -> None:
-        if not as_json:
+        if as_json:
+            print_lines(stderr_console(), change.warnings)
+        else:
             show(change, session, as_json, print_schedule_change)
 
     request = schedules.ScheduleRequest(None if remove else settings, dry_run, preview)

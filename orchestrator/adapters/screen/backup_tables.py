@@ -34,6 +34,7 @@ def print_schedule_change(console: Console, change: ScheduleChange) -> None:
     print_lines(console, change.diffs)
     if not change.plan:
         print_lines(console, ("nothing to change: the schedule is already in place",))
+    print_lines(console, change.warnings)
 
 
 def print_put_back(console: Console, planned: PutBackPlan) -> None:

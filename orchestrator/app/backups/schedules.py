@@ -10,6 +10,7 @@ from pathlib import Path
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import refusals
+from orchestrator.app.session.checking import find_lasting_blockers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
@@ -62,7 +63,8 @@ class ScheduleRequest:
 
 
 async def schedule_backups(request: ScheduleRequest, session: Session) -> CompletedRun | ScheduleChange:
-    cluster, settings = await session.cluster(), request.settings
+    cluster = await session.cluster()
+    settings = request.settings
     if settings:
         settings = replace(settings, directory=backup_directory(cluster.inventory.cluster, settings.directory))
     change = await plan_schedule(cluster, settings)
@@ -109,9 +111,10 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     """
     cluster.require_masters_connected()
     masters = {host.name for host in cluster.inventory.masters}
-    observation = await cluster.observe(masters)
+    observation = await cluster.observe({host.name for host in cluster.inventory.hosts_to_stop})
+    facts_by_master = {name: facts for name, facts in observation.facts_by_host.items() if name in masters}
     refusals.refuse_claimed(observation)
-    refusals.refuse_blocked(fault for facts in observation.facts_by_host.values() for fault in facts.faults)
+    refusals.refuse_blocked(fault for facts in facts_by_master.values() for fault in facts.faults)
     installed, unreachable = await query_schedules(cluster)
     if unreachable:
         reasons = [f"{host}: {reason}" for host, reason in unreachable.items()]
@@ -122,7 +125,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
         if terms.master_count and terms.master_count > len(masters):
             raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
         desired = render_schedule_files(
-            cluster.inventory, observation.facts_by_host, cluster.distro, cluster.scripts, templates, terms
+            cluster.inventory, facts_by_master, cluster.distro, cluster.scripts, templates, terms
         )
     _require_systemd(installed, desired)
     if terms:
@@ -131,20 +134,21 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     diffs = tuple(
         line for name in sorted(changing) for line in diff_schedule_files(installed[name].files, desired[name], name)
     )
+    restore_blockers = find_lasting_blockers(cluster, observation, None) if terms else ()
     if not changing:
-        return ScheduleChange(())
+        return ScheduleChange((), restore_blockers=restore_blockers)
     run = new_run_id(cluster.clock)
-    phases = SchedulePlanner(cluster.inventory, observation.facts_by_host, changing, run, laptop_name()).phases()
+    phases = SchedulePlanner(cluster.inventory, facts_by_master, changing, run, laptop_name()).phases()
     plan = assemble_plan(
         cluster,
         PlanKind.SCHEDULE,
         run,
-        observation.facts_by_host,
+        facts_by_master,
         phases,
         no_outage_estimate(5),
         inventory_path=cluster.inventory_path,
     )
-    return ScheduleChange(diffs, plan)
+    return ScheduleChange(diffs, plan, restore_blockers)
 
 
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:

@@ -138,11 +138,12 @@ class BackupListDocument(Document):
 class ScheduleDocument(Document):
     """The changes that `backup schedule` would make to the masters' files, as diff lines.
 
-    ``changes`` is empty if the schedule is up to date.
+    ``changes`` is empty if the schedule is up to date. ``restore_blockers`` would prevent restoring its backups.
     """
 
     kind: Literal["schedule"] = "schedule"
     changes: tuple[str, ...]
+    restore_blockers: tuple[Finding, ...] = ()
 
 
 class PutBackDocument(Document):

@@ -230,9 +230,14 @@ class ScheduleChange(Result):
 
     diffs: tuple[str, ...]
     plan: Plan | None = None
+    restore_blockers: tuple[Finding, ...] = ()
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        return tuple(f"warning: {text}" for text in restore_warnings(self.restore_blockers))
 
     def document(self) -> ScheduleDocument:
-        return ScheduleDocument(changes=self.diffs)
+        return ScheduleDocument(changes=self.diffs, restore_blockers=self.restore_blockers)
 
 
 @dataclass(frozen=True)
