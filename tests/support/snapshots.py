@@ -282,7 +282,7 @@ def restore(
         f"--initial-cluster={initial_cluster(cluster or (member,))}", f"--initial-cluster-token={token}",
         f"--initial-advertise-peer-urls={member.peer_url}", f"--data-dir={data_dir}", *flags,
     ]  # fmt: skip
-    subprocess.run(argv, check=True, capture_output=True)
+    subprocess.run(argv, check=True, capture_output=True, env=os.environ | {"ETCDCTL_API": "3"})
 
 
 def status(snapshot: Path, tools: Tools = Tools()) -> Any:

@@ -59,7 +59,7 @@ class History:
     hash_kv: int
 
 
-@pytest.fixture(scope="module", params=snapshots.EVERY_VERSION)
+@pytest.fixture(scope="module", params=(*snapshots.EVERY_VERSION, pytest.param("3.2.21", marks=full)))
 def history(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> History:
     root, (member,), tools = (
         tmp_path_factory.mktemp("history"),

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 import os
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.proof.agreement import read_agreement_output
 from orchestrator.core.proof.snapshot_hashes import fill_in_hashes
@@ -16,9 +19,13 @@ from orchestrator.etcd.members import parse_hash_kv
 from orchestrator.etcd.snapshot import ParsedSnapshot, read_snapshot
 from tests.integration.cli.command import orchestrator, run_forked
 from tests.integration.templates.host import FakeHost, client_values, peer_values, volume_values
-from tests.support import snapshots
+from tests.integration.templates.scheduled import read_metadata, read_status, run, script
+from tests.support import builders, snapshots
+from tests.support.kubernetes_objects import configmap_bytes, object_bytes
 from tests.support.snapshots import Member, Tools
-from tools.programs import CONDA_VERSIONS
+from tools.programs import CONDA_VERSIONS, etcd_version
+
+UID = "0b5c1d2e-3f40-4a51-8b62-7c8d9e0f1a2b"
 
 
 @pytest.fixture(params=[pytest.param(version, marks=pytest.mark.full) for version in CONDA_VERSIONS])
@@ -53,6 +60,10 @@ def test_computed_responses_equal_those_of_etcd(host: FakeHost, gateway: str) ->
         write_history(member)
     host.program("etcdctl", f'exec "{snapshots.ETCDCTL}" "$@"')
     with snapshots.running(member, host.member.parent, f"--enable-grpc-gateway={gateway}"):
+        values = volume_values(host.member.parent, host.member, member.peer_url, member.client_url)
+        facts = host.facts("observe/volume.sh", **values)
+        live = parse_live_member(facts)
+        assert live and live.lacks_gateway == bool(facts.get("etcdctl")) == (gateway == "false")
         snapshot = stream_snapshot(host, member)
         for revision in (0, 49, 51, 100, 112, 113):
             reported = snapshots.hash_kv(member, revision)
@@ -123,6 +134,39 @@ def test_old_etcd_confirms_a_replay(host: FakeHost, member: Member, old: Tools, 
     result = orchestrator("replay", backup, *options)
     assert "has replayed to the same HashKV" in " ".join(result.out.split()), result
     assert open_snapshot(replayed).facts.live_keys == expected.live_keys
+
+
+def test_changes_are_read_from_the_wal(host: FakeHost, member: Member) -> None:
+    key = "/registry/configmaps/shop/prices"
+    snapshots.put(member, key, configmap_bytes("shop", "prices", UID, {"tea": "3"}))
+    encoded = base64.b64encode(key.encode()).decode()
+    unchanged = {"key": encoded, "target": "MOD", "mod_revision": "113"}  # as an API server deletes
+    snapshots.call(member, "kv/txn", {"compare": [unchanged], "success": [{"request_delete_range": {"key": encoded}}]})
+    snapshots.put(member, "/registry/pods/later", b"records that the deletion is committed")
+    result = run_forked(("changes", "configmaps", "--deleted", "--all", "--wal", host.member / "wal"))
+    assert "prices" in result.out, result
+    assert "114" in result.out, result
+
+
+def test_scheduled_backup_is_described_and_verified(host: FakeHost, member: Member, old: Tools, tmp_path: Path) -> None:
+    snapshots.put(member, "/registry/namespaces/kube-system", object_bytes("v1", "Namespace", "", "kube-system", UID))
+    backup = snapshots.save(member, tmp_path / "backup.db", old)
+    version = etcd_version(old.etcd.parent)
+    host.program("etcdctl", f'exec "{old.etcdctl}" "$@"')
+    tool = RestoreTool(ToolLocation.HOST, str(host.programs / "etcdctl"), version)
+    masters = builders.masters()
+    config = replace(
+        builders.etcd_of(masters["master-1"]),
+        peer_url=member.peer_url,
+        address=member.peer_address,
+        client_url=member.client_url,
+    )
+    masters["master-1"] = builders.altered(masters["master-1"], config=config, tools=(tool,))
+    assert run(host, script(host, backup, masters, verify_s=86400)) == 0
+    metadata = read_metadata(host)
+    assert (metadata.etcd_version, metadata.kube_system_uid, metadata.has_quorum) == (version, UID, True)
+    run(host, host.root / "verify.sh")
+    assert read_status(host, ".verify.last").split()[1:] == ["good"]
 
 
 def test_rehearsal_refuses_by_name(member: Member, old: Tools, tmp_path: Path) -> None:
