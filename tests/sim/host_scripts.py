@@ -188,6 +188,7 @@ async def systemctl(world: World, host: SimHost, call: ScriptCall) -> int:
                 if not unit.startswith("-"):
                     host.units.start(unit, now_s())
         case "reboot":
+            world.on_worker_restart(host, call.run)
             host.reboot(now_s(), graceful=True)
         case _:
             raise UnknownCommandError(f"systemctl {verb}")
@@ -219,6 +220,7 @@ async def restart_services(world: World, host: SimHost, call: ScriptCall) -> int
         host.units.stop(unit)
         await call.pause()
     host.stop_containers()
+    world.on_worker_restart(host, call.run)
     call.starts_services = True
     host.units.start(call.args[0], now_s())
     if call["pods"] or not host.vendor.pods_outlive:

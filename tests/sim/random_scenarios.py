@@ -20,6 +20,7 @@ CALLS = 170
 """Slightly more than the number of calls in a fault-free restore of three masters."""
 OUTAGE_CALLS = (40, 110)
 MASTER_COUNTS = (3, 3, 3, 3, 5, 7)
+WORKERS_AND_BATCH = ((1, 1), (2, 1), (1, 1), (3, 2), (1, 1))
 LOST_SHARE = 0.3
 """Share of manual restores that permanently lose some masters. One lost master may restart on its old disk."""
 UNDO_KINDS: tuple[UndoKind | None, ...] = (None, None, None, "abort", "abort", "rollback", "finish")
@@ -71,7 +72,7 @@ class ScenarioSpec:
             for call, fault in faults.items()
         ]
         lost = f"{', '.join(self.lost)} lost, back after {self.returns_s} s" if self.lost else "none lost"
-        cluster = f"{len(self.inventory.masters)} masters, {lost}, {self.vendor}"
+        cluster = f"{len(self.inventory.masters)} masters, {len(self.inventory.workers)} workers, {lost}, {self.vendor}"
         operator = f"wait {self.wait_s:g} s, {self.undo_kind or 'resume'}, {self.byzantine}"
         return "\n  ".join((f"seed {self.seed}, {cluster}, {operator}", *fault_lines))
 
@@ -89,6 +90,7 @@ class SeedResult:
 def random_spec(seed: int) -> ScenarioSpec:
     rng = Random(seed)
     masters = rng.choice(MASTER_COUNTS)
+    workers, batch = WORKERS_AND_BATCH[seed % len(WORKERS_AND_BATCH)]
     wants = rng.choice(UNDO_KINDS)
     restore_completes = wants == "finish" or (wants and rng.random() < 0.2)
     spec = ScenarioSpec(
@@ -107,7 +109,8 @@ def random_spec(seed: int) -> ScenarioSpec:
         ),
         inventory=builders.inventory(
             masters,
-            1,
+            workers,
+            batch=batch,
             restart=rng.choice((Restart.REBOOT, Restart.SERVICES, Restart.PODS)),
             volumes=rng.choice((Volumes.NONE, Volumes.PAUSE)),
         ),

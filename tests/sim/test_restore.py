@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.step_name import PhaseName
 from tests.sim import remote
 from tests.sim.baseline import baseline
@@ -113,12 +113,6 @@ def test_restore_succeeds_whatever_the_vendor_leaves(vendor: VendorBehaviour) ->
     scenario = run_scenario(vendor=vendor)
     assert scenario.violations == []
     assert scenario.errors == [""]
-
-
-@pytest.mark.parametrize("restart", [Restart.SERVICES, Restart.PODS])
-def test_workers_can_be_restarted_by_their_services(restart: Restart) -> None:
-    scenario = run_scenario(inventory=builders.inventory(3, 1, restart=restart))
-    assert scenario.violations == []
 
 
 # --- laptop crashes ---------------------------------------------------------------------------------------

@@ -39,6 +39,7 @@ class World:
     late: frozenset[str] = frozenset()
     _masters: list[SimHost] = field(init=False)
     _returned: list[SimHost] = field(default_factory=list)
+    _restarting: dict[str, str] = field(default_factory=dict)  # the run that took each worker out of service
     _api_since_s: int | None = None
     _compacts_to: int = -1
 
@@ -65,6 +66,19 @@ class World:
     @property
     def workers(self) -> list[SimHost]:
         return [host for host in self.hosts.values() if not host.is_master]
+
+    def on_worker_restart(self, worker: SimHost, run: str) -> None:
+        """Check that a run has no more workers out of service than the policy allows.
+
+        A worker is out of service from its restart until it renews its lease.
+        """
+        if self.checker.is_byzantine(worker.name):
+            return
+        self._restarting[worker.name] = run
+        count = list(self._restarting.values()).count(run)
+        policy = self.inventory.policies.workers
+        if count > policy.batch_size(len(self.workers)) + policy.max_failures:
+            self.checker.report_violation(f"{count} workers restart at once")
 
     # --- etcd -------------------------------------------------------------------------------------------
 
@@ -140,6 +154,8 @@ class World:
             renewed_at = int(EPOCH.timestamp() + second)
             alive = [host for host in self.workers if second % LEASE_S == 0 and host.units.is_active(KUBELET)]
             self._write(members, [f"events/{second} x", *(f"leases/{host.name} {renewed_at}" for host in alive)])
+            for host in alive:
+                self._restarting.pop(host.name, None)
         if second > self._api_since_s and (second - self._api_since_s) % COMPACT_S == 0:
             self._compact(members)
 
