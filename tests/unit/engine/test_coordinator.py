@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.model.outcome import Failure, SettleResult
 from orchestrator.core.model.plan import Order, Pause
 from orchestrator.core.timeouts import STAGGER_S
-from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, UnreachableError
+from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, UnreachableError
 from tests.support.scripted_hosts import (
     BROKEN,
     FAILED,
@@ -114,8 +114,9 @@ def test_one_master_keeps_the_barrier_closed(cluster, answer):
 def test_resume_waits_at_the_barrier_although_all_steps_are_done(cluster, answer):
     cluster.mark_masters(DOWN)
     cluster.hosts["master-2"].answers = [answer]
-    with pytest.raises(HaltedError, match="master-2"):
+    with pytest.raises(HaltedError, match="master-2") as halt:
         cluster.run(phase(steps(DOWN), barrier=probe()), phase(steps(SWAP)))
+    assert halt.value.next_step.words[0] == ("abort" if answer is NO else "resume")
     assert not cluster.starts(DOWN)
     assert not cluster.starts(SWAP)
 
@@ -198,6 +199,14 @@ def test_failure_after_a_takeover_is_reported_as_the_takeover(cluster):
     cluster.hosts["master-3"].newest_attempt = NEWER_ATTEMPT
     with pytest.raises(LockedError, match="master-3"):
         cluster.run(phase(steps(SWAP)))
+
+
+@pytest.mark.parametrize(("step", "released"), [("claim.take", MASTERS[:2]), (SWAP, ())])
+def test_only_a_failed_claim_gives_back_the_masters_that_it_got(cluster, step, released):
+    cluster.hosts["master-3"].outcomes[step] = FAILED
+    with pytest.raises(OrchestratorError, match="master-3"):
+        cluster.run(phase(steps(step)), phase(steps(RELEASE)))
+    assert tuple(cluster.starts("claim.give-back")) == released
 
 
 # --- before the first step --------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""The work on a master is cancelled as soon as the master is skipped."""
+"""When a run may continue without a master, and what happens to the work on that master."""
 
 from __future__ import annotations
 
@@ -6,10 +6,18 @@ import asyncio
 from itertools import chain, repeat
 from types import SimpleNamespace
 
+import pytest
+
+from orchestrator.core.runs.late import late_marker
 from orchestrator.engine.stragglers import Stragglers
+from orchestrator.errors import HaltedError
 from tests.sim.cluster import RUN, make_plan
 from tests.sim.random_scenarios import with_late_master
 from tests.support import builders
+from tests.support.scripted_hosts import FAILED, LOST, MASTERS, SILENT, phase, steps
+
+PLACE = "commit.place"
+LIFT = "start.lift"
 
 
 class Master:
@@ -24,7 +32,7 @@ class Master:
 
 async def test_work_is_cancelled_on_a_master_that_was_skipped_together_with_another() -> None:
     plan = make_plan(with_late_master(builders.inventory(5, 0)), RUN, manual=True)
-    phase = next(phase for phase in plan.phases if phase.by_quorum)
+    by_quorum = next(planned for planned in plan.phases if planned.by_quorum)
     lost = frozenset(plan.masters[-2:])
     remotes = {name: Master(None if name in lost else 0) for name in plan.masters}
     delays_s = chain([0], repeat(0.1))  # the first master's watch wakes first, and skips both
@@ -33,6 +41,56 @@ async def test_work_is_cancelled_on_a_master_that_was_skipped_together_with_anot
 
     async with asyncio.timeout(10):
         await asyncio.gather(
-            *(stragglers.wait_or_skip_stragglers(phase, [host], asyncio.Event().wait()) for host in lost)
+            *(stragglers.wait_or_skip_stragglers(by_quorum, [host], asyncio.Event().wait()) for host in lost)
         )
     assert stragglers.hosts == lost
+
+
+def started_masters(cluster, step=PLACE, *, by_quorum=True, by_policy=True):
+    """Run the step and then the start phase. The run must stay open, whether or not it skips a master."""
+    if by_policy:
+        cluster.plan = cluster.plan.model_copy(update={"inventory": with_late_master(cluster.plan.inventory)})
+    with pytest.raises(HaltedError):
+        cluster.run(phase(steps(step), by_quorum=by_quorum), phase(steps(LIFT), by_quorum=True))
+    return tuple(cluster.starts(LIFT))
+
+
+@pytest.mark.parametrize("outcome", [FAILED, LOST], ids=["failed", "lost"])
+def test_quorum_records_the_late_master_and_continues(cluster, outcome):
+    cluster.hosts["master-3"].outcomes[PLACE] = outcome
+    if outcome is LOST:
+        cluster.hosts["master-3"].answers = [SILENT]
+    assert started_masters(cluster) == MASTERS[:2]
+    assert tuple(cluster.starts(late_marker("master-3"))) == MASTERS[:2]
+
+
+@pytest.mark.parametrize("change", [{"by_policy": False}, {"by_quorum": False}, {"step": "stop.hold"}], ids=str)
+def test_policy_phase_and_step_must_all_allow_a_late_master(cluster, change):
+    cluster.hosts["master-3"].outcomes = {PLACE: FAILED, "stop.hold": FAILED}
+    assert not started_masters(cluster, **change)
+
+
+@pytest.mark.parametrize("change", [{"by_policy": False}, {"by_quorum": False}, {"step": "stop.hold"}], ids=str)
+def test_resume_does_not_skip_a_silent_master_unless_allowed(cluster, change):
+    cluster.mark_masters("claim.take")
+    cluster.hosts["master-3"].answers = [SILENT]
+    cluster.hosts["master-3"].action_s = 100
+    cluster.hosts["master-3"].outcomes = {PLACE: LOST, "stop.hold": LOST}
+    assert not started_masters(cluster, **change)
+
+
+def test_minority_does_not_continue(cluster):
+    for name in MASTERS[1:]:
+        cluster.hosts[name].outcomes[PLACE] = FAILED
+    assert not started_masters(cluster)
+
+
+def test_master_that_responds_is_not_skipped_while_its_action_may_still_run(cluster):
+    cluster.hosts["master-3"].outcomes[PLACE] = LOST
+    assert not started_masters(cluster)
+
+
+def test_run_halts_if_the_late_master_cannot_be_recorded(cluster):
+    cluster.hosts["master-3"].outcomes[PLACE] = FAILED
+    cluster.hosts["master-2"].outcomes[late_marker("master-3")] = LOST
+    assert not started_masters(cluster)

@@ -169,6 +169,12 @@ def test_node_without_lease_is_judged_by_its_heartbeat(after_s: int, ready: bool
     assert judge_node(Output(0, facts_output(leases=range_response(None), minions=range_response(node))))[0] is answer
 
 
+def test_heartbeat_does_not_make_up_for_a_stale_lease() -> None:
+    node = parse_facts(node_output().text)["minions"]
+    stale_lease = parse_facts(node_output(-1).text)["leases"]
+    assert judge_node(Output(0, facts_output(leases=stale_lease, minions=node)))[0] is ProbeAnswer.NO
+
+
 def test_majority_of_reachable_masters_decides() -> None:
     unreachable = Output(None, failure=Failure.UNREACHABLE)
     assert judge_node(unreachable, node_output(), unreachable) == (ProbeAnswer.YES, "")
@@ -206,6 +212,7 @@ def test_node_not_ready_since_restart(output: Output, expected: str) -> None:
         (Output(None, failure=Failure.UNREACHABLE), "no response yet"),
         (Output(1, b"not rebooted yet\n"), "not rebooted yet"),
         (Output(1), "not restarted yet"),
+        (Output(0), "it did not report when it was restarted"),
     ],
 )
 def test_worker_not_restarted(since: Output, expected: str) -> None:

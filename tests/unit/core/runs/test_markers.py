@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, SettleResult
-from orchestrator.core.runs.markers import PartialUpload, parse_outcomes, parse_settle, parse_upload_state
+from orchestrator.core.runs.markers import PartialUpload, parse_outcomes, parse_settle, parse_upload_state, supersedes
 
 
 def test_settle_reports_every_action() -> None:
@@ -120,3 +120,10 @@ def test_upload_state_is_parsed(output: str, expected: PartialUpload | ActionOut
     assert parse_upload_state(output) == expected
     with pytest.raises(ValueError, match="push"):
         parse_upload_state("")
+
+
+@pytest.mark.parametrize(
+    ("other", "locks_out"), [("", False), ("1-ffff", False), ("2-c3d4", False), ("2-a1b2", True), ("10-a1b2", True)]
+)
+def test_only_a_newer_or_rival_attempt_locks_out(other: str, locks_out: bool) -> None:
+    assert supersedes(other, "2-c3d4") is locks_out

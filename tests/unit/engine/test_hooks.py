@@ -1,0 +1,51 @@
+"""A hook on the laptop runs only while this attempt holds every master, and an unknown result stays unknown."""
+
+from itertools import count
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from orchestrator.core.model.hooks import BEGUN_SUFFIX
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult
+from orchestrator.core.timeouts import FENCE_QUERY_S
+from orchestrator.engine.hooks import HookRunner
+from tests.sim.clock import run_in_virtual_time
+from tests.support.scripted_hosts import ATTEMPT, DONE, LOST, MASTERS, NEWER_ATTEMPT, steps
+
+HOOK = "volumes.hook"
+
+
+def run_hook(cluster, outcome=DONE, query_s=0):
+    """Return the step's result, and how often the hook ran."""
+    run_locally = AsyncMock(return_value=outcome)
+    clock = Mock(time=Mock(side_effect=count(step=query_s)))
+    runner = HookRunner(cluster.plan, ATTEMPT, cluster.hosts, clock, run_locally)
+    ended = run_in_virtual_time(runner.run(steps(HOOK)[0], Mock()))
+    return ended.result, run_locally.await_count
+
+
+def test_result_is_recorded_on_every_master(cluster):
+    assert run_hook(cluster) == (ActionResult.DONE, 1)
+    assert tuple(cluster.starts(HOOK)) == MASTERS
+
+
+@pytest.mark.parametrize(("marker", "runs"), [(HOOK + BEGUN_SUFFIX, 0), (HOOK, 1)])
+def test_marker_that_one_master_lacks_fails_the_step(cluster, marker, runs):
+    cluster.hosts["master-3"].outcomes[marker] = LOST
+    assert run_hook(cluster) == (ActionResult.LOST, runs)
+
+
+@pytest.mark.parametrize(("newest", "result"), [(NEWER_ATTEMPT, ActionResult.FENCED), ("", ActionResult.LOST)])
+def test_hook_does_not_run_unless_every_master_names_this_attempt(cluster, newest, result):
+    cluster.hosts["master-3"].newest_attempt = newest
+    assert run_hook(cluster) == (result, 0)
+
+
+def test_hook_does_not_run_on_outdated_responses(cluster):
+    assert run_hook(cluster, query_s=FENCE_QUERY_S) == (ActionResult.LOST, 0)
+
+
+@pytest.mark.parametrize("exit_code", [None, 137])
+def test_killed_hook_gets_no_end_marker(cluster, exit_code):
+    assert run_hook(cluster, ActionOutcome(ActionResult.FAILED, exit_code)) == (ActionResult.DIED, 1)
+    assert not cluster.starts(HOOK)
