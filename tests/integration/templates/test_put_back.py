@@ -129,6 +129,24 @@ def test_nothing_is_written_while_the_control_plane_would_start(master: Master) 
     assert not master.kubernetes.exists()
 
 
+def test_nothing_is_undone_while_the_control_plane_runs(master: Master) -> None:
+    assert master.write() == ""
+    master.host.program("systemctl", "echo ActiveState=active")
+    result = master.host.act("commit/old-files.sh", undone=RUN, units=("kubelet.service",))
+    assert (result.returncode, result.stdout) == (3, "refused: kubelet.service is active: stop it first\n")
+    assert master.is_in_place()
+
+
+def test_retry_does_not_overwrite_the_saved_file(master: Master) -> None:
+    key = master.kubernetes / "pki/ca.key"
+    key.parent.mkdir(parents=True)
+    for content in ("original", "changed between the attempts"):
+        key.write_text(content)
+        assert master.write() == ""
+    master.undo()
+    assert key.read_text() == "original"
+
+
 def test_finish_deletes_the_old_files(master: Master) -> None:
     (master.kubernetes / "pki").mkdir(parents=True)
     (master.kubernetes / "pki/ca.key").write_text("another")

@@ -231,6 +231,18 @@ def test_placing_next_to_foreign_wal_is_refused(master: ManualMaster) -> None:
     assert not master.host.member.exists()
 
 
+def test_undo_does_not_overwrite_foreign_wal(master: ManualMaster) -> None:
+    assert master.wal
+    assert master.restore().returncode == 0
+    assert master.aside().returncode == 0
+    foreign = master.wal / WAL_FILES[1]
+    foreign.write_text("whose?")
+    result = master.unplace()
+    assert (result.returncode, result.stdout) == (3, f"refused: {foreign} already exists\n")
+    assert foreign.read_text() == "whose?"
+    assert not master.host.member.exists()
+
+
 def test_wal_without_data_is_refused(master: ManualMaster) -> None:
     assert master.restore().returncode == 0
     master.host.member.rename(master.host.root / "elsewhere")
