@@ -102,14 +102,18 @@ def test_help_goes_to_stdout_and_succeeds(arguments: tuple[str, ...]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("typed", "message"),
+    ("typed", "message", "code"),
     [
-        ("restore -i {inventory} --snapshot x.db --confirm Prod", "not confirmed: the cluster is prod-1, not 'Prod'"),
-        ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1"),
-        ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init"),
+        (
+            "restore -i {inventory} --snapshot x.db --confirm Prod",
+            "not confirmed: the cluster is prod-1, not 'Prod'",
+            5,
+        ),
+        ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1", 64),
+        ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init", 64),
     ],
 )
-def test_wrong_name_is_refused_before_login(typed: str, message: str, tmp_path: Path) -> None:
+def test_wrong_name_is_refused_before_login(typed: str, message: str, code: int, tmp_path: Path) -> None:
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(
         "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
@@ -121,7 +125,7 @@ def test_wrong_name_is_refused_before_login(typed: str, message: str, tmp_path: 
     assert message in result.stderr
     assert "Did you mean" not in result.stderr
     assert "connecting" not in result.stderr
-    assert result.returncode in (5, 64)
+    assert result.returncode == code
 
 
 def test_unwritable_report_does_not_change_run_outcome(

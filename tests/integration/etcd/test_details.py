@@ -1,6 +1,6 @@
 """The statistics read from a snapshot equal those that etcd's tools report, from 3.4 to 3.7."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -27,6 +27,7 @@ def bump_tools(version: str) -> Tools:
 @dataclass(frozen=True)
 class Sample:
     version: str
+    history: Callable[[Member], None]
     path: Path
     hash_response: str
     reading: ParsedSnapshot
@@ -72,7 +73,7 @@ def sample(
         path = snapshots.save(member, directory / "snapshot.db", tools)
         hash_response = snapshots.hash_kv(member).body
     reading = read_snapshot(memoryview(path.read_bytes()))
-    yield Sample(version, path, hash_response, reading, read_stats(reading.database, reading.keys))
+    yield Sample(version, request.param, path, hash_response, reading, read_stats(reading.database, reading.keys))
 
 
 def test_statistics_equal_snapshot_status(sample: Sample, tools: Tools) -> None:
@@ -113,7 +114,7 @@ def test_bumped_hash_equals_restored_member_response(sample: Sample, bump_tools:
         amount=BUMP, revision=reported.revision, hash_kv=reported.hash_kv
     )
     assert reported.revision == reported.compacted_revision == sample.facts.last_entry_revision + BUMP
-    assert sample.facts.compacted_revision in (200, NEVER_COMPACTED)
+    assert sample.facts.compacted_revision == (200 if sample.history is used_store else NEVER_COMPACTED)
 
 
 def test_enabled_authentication_is_detected(tmp_path: Path) -> None:

@@ -49,12 +49,12 @@ def test_intact_file_is_accepted(snapshot_path: Path) -> None:
     assert 2 < report.pages_read <= report.pages == (len(data) - 32) // PAGE
 
 
-def test_progress_covers_both_passes(snapshot_path: Path) -> None:
-    data = snapshot_path.read_bytes() * 1
+def test_progress_covers_both_passes(intact: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orchestrator.etcd.verify._STEP_BYTES", PAGE)
     progress: list[int] = []
-    verify(memoryview(data), progress.append)
+    verify(memoryview(intact), progress.append)
     assert progress == sorted(progress)
-    assert progress == [] or progress[-1] <= 2 * len(data)
+    assert progress[0] <= len(intact) < progress[-1] <= 2 * len(intact)
 
 
 def test_copied_member_db_is_readable_without_sha256(intact: bytes) -> None:

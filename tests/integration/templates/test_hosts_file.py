@@ -146,11 +146,13 @@ def test_block_of_undone_run_is_removed(host: FakeHost, hosts: Path) -> None:
 
 def test_matching_names_are_resolved(host: FakeHost) -> None:
     assert host.look("resolve/is_resolved.sh").returncode == 0
-    assert host.look("resolve/is_resolved.sh", pairs=("localhost=127.0.0.1",)).returncode in (
-        0,
-        1,
-    )  # depends on this machine's hosts file
     assert host.look("resolve/is_resolved.sh", pairs=("10.20.0.11=10.20.0.11",)).returncode == 0
+
+
+@pytest.mark.parametrize(("pair", "code"), [("etcd0=10.20.0.11", 0), ("etcd0=10.20.0.12", 1), ("etcd1=10.20.0.11", 1)])
+def test_name_is_looked_up_with_the_hosts_resolver(host: FakeHost, pair: str, code: int) -> None:
+    host.program("getent", '[ "$*" = "ahosts etcd0" ] || exit 2; echo "10.20.0.11      STREAM etcd0"')
+    assert host.look("resolve/is_resolved.sh", pairs=(pair,)).returncode == code
 
 
 def test_name_with_wrong_address_is_reported(host: FakeHost) -> None:

@@ -231,4 +231,4 @@ def test_commands_print_json_only_through_print_json() -> None:
         if module.startswith("cli/") and module not in ("cli/exit.py", "cli/schema.py")  # a schema is no document
         for _ in re.findall(r"json\.dumps?\(|\.model_dump_json\(", text)
     ]
-    assert dumping in ([], ["cli/objects.py"])  # a Kubernetes object
+    assert dumping == []
