@@ -10,7 +10,7 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.timeouts import FENCE_QUERY_S
 from orchestrator.engine.hooks import HookRunner
 from tests.sim.clock import run_in_virtual_time
-from tests.support.scripted_hosts import ATTEMPT, DONE, LOST, MASTERS, NEWER_ATTEMPT, steps
+from tests.support.scripted_hosts import ATTEMPT, DONE, FAILED, LOST, MASTERS, NEWER_ATTEMPT, steps
 
 HOOK = "volumes.hook"
 
@@ -49,3 +49,11 @@ def test_hook_does_not_run_on_outdated_responses(cluster):
 def test_killed_hook_gets_no_end_marker(cluster, exit_code):
     assert run_hook(cluster, ActionOutcome(ActionResult.FAILED, exit_code)) == (ActionResult.DIED, 1)
     assert not cluster.starts(HOOK)
+
+
+def test_failed_hook_fails_the_step_and_is_recorded_as_failed(cluster):
+    for name in MASTERS:
+        cluster.hosts[name].run_action = AsyncMock(side_effect=[DONE, FAILED])
+    assert run_hook(cluster, FAILED) == (ActionResult.FAILED, 1)
+    marker, _, command = cluster.hosts["master-3"].run_action.await_args.args
+    assert (marker, command.argv[-1]) == (HOOK, "exit 1")
