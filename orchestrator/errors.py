@@ -14,86 +14,74 @@ OrchestratorError                      1   failed, nothing changed on any host
 
 from __future__ import annotations
 
-import re
-import shlex
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
-from orchestrator.command_line import (
-    WITHOUT_INVENTORY,
-    inherited_options,
-    is_same_command,
-    typed_inventory,
-    with_options,
-)
 
-_PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
-"""The address of a snapshot that came through a pipe, which no later command can read."""
+@dataclass(frozen=True, slots=True)
+class Exactly:
+    """Values of a repeatable option that replace the typed ones."""
+
+    values: tuple[str, ...]
+
+
+Change = str | bool | Sequence[str] | Exactly | None
+"""A text sets an option, True sets a flag, and a list adds to the typed values. None, False or "" removes it."""
 
 
 @dataclass(frozen=True, slots=True)
 class NextStep:
-    """The command that an error suggests running next. It must work exactly as printed.
-
-    The CLI later supplies the path of the inventory and the arguments that the operator typed; see `to_shell`.
+    """A suggestion: a command, and a change to the operator's choices. `cli/choices.py` makes a shell line of it.
 
     Attributes:
-        words: The command and its arguments. For a retry, these are only the options to add.
-        kind: "program" for an external command, "ours" for an orchestrator command on the same inventory, and "again"
-            for a retry of the command that failed.
+        kind: Which of the choices it keeps. See the `suggest_` functions.
+        options: The changes, by the option's long name: `take_over` for `--take-over`, `from_` for `--from`.
     """
 
-    words: tuple[str, ...]
-    kind: Literal["program", "ours", "again"]
+    kind: Literal["program", "ours", "variant", "again"]
+    command: str = ""
+    arguments: tuple[str, ...] = ()
+    options: Mapping[str, Change] = field(default_factory=dict, hash=False)
     replaced_value: tuple[str, str] = ("", "")  # a retry has the second value wherever the first was typed
 
-    def to_shell(self, inventory: str, typed: Sequence[str] = ()) -> str:
-        """Return the command as a shell line, or an empty string if it could not run.
-
-        ``typed`` holds the arguments of the command that makes the suggestion.
-        """
-        if self.kind == "program":  # its name is not quoted: it may be a shell variable
-            return f"{self.words[0]} {shlex.join(self.words[1:])}"
-        arguments = self._arguments(inventory, typed)
-        return shlex.join(("orchestrator", *arguments)) if arguments else ""
-
-    def repeats(self, inventory: str, typed: Sequence[str]) -> bool:
-        return self.kind != "program" and is_same_command(self._arguments(inventory, typed) or (), typed)
-
-    def _arguments(self, inventory: str, typed: Sequence[str]) -> list[str] | None:
-        if self.kind == "again":
-            return with_options(_with_value(typed, *self.replaced_value), self.words)
-        command, *words = self.words
-        inventory = inventory or typed_inventory(typed)
-        if (not inventory and command not in WITHOUT_INVENTORY) or any(map(_PIPE.fullmatch, words)):
-            return None
-        inventory_option = ("-i", inventory) if inventory and command != "apply" else ()  # a plan has its own
-        return [*command.split(), *inventory_option, *inherited_options(command, words, typed), *words]
+    def with_options(self, **options: Change) -> NextStep:
+        """Return the step with these changes in place of its own changes to the same options."""
+        kept = {name: change for name, change in self.options.items() if name not in options}
+        return replace(self, options=kept | options)
 
 
-def _with_value(words: Sequence[str], old: str, new: str) -> list[str]:
-    return [word.removesuffix(old) + new if old and old in (word, word.partition("=")[2]) else word for word in words]
+Render = Callable[[NextStep], str]
+"""Returns a suggestion as a shell line, or an empty string if it could not run. `cli` supplies it."""
+
+
+def render_nothing(step: NextStep) -> str:
+    """Return no line. This serves where no operator has typed a command: in a stored report or on a Dask worker."""
+    return ""
 
 
 def suggest_external(name: str, *words: str) -> NextStep:
-    """Return a suggestion to run any executable with these arguments."""
-    return NextStep((name, *words), "program")
+    """Suggest any executable with exactly these arguments."""
+    return NextStep("program", name, words)
 
 
-def suggest_command(command: str, *words: str) -> NextStep:
-    """Return a suggestion to run an orchestrator command, such as `backup status`, on the same inventory."""
-    return NextStep((command, *words), "ours")
+def suggest_command(command: str, /, *arguments: str, **options: Change) -> NextStep:
+    """Suggest a command, such as `backup status`, in the same situation: inventory, keys, timeout and lost hosts."""
+    return NextStep("ours", command, arguments, options)
 
 
-def suggest_retry(*options: str) -> NextStep:
-    """Return a suggestion to repeat the command that failed, with these options added or replaced."""
-    return NextStep(options, "again")
+def suggest_variant(command: str, /, *arguments: str, **options: Change) -> NextStep:
+    """Suggest a command with every typed option that it has, except confirmations and those that shape the output."""
+    return NextStep("variant", command, arguments, options)
+
+
+def suggest_retry(**options: Change) -> NextStep:
+    """Suggest the typed command again, with all its arguments and options."""
+    return NextStep("again", options=options)
 
 
 def suggest_point(revision: int) -> NextStep:
-    """Return a suggestion to repeat the command that failed, with this revision as the value of `--at`."""
-    return suggest_retry("--at", str(revision))
+    return suggest_retry(at=str(revision))
 
 
 class OrchestratorError(Exception):
@@ -117,12 +105,6 @@ class OrchestratorError(Exception):
         self.next_step = next_step
         self.details = ""
         self.down: Mapping[str, Sequence[str]] | None = None
-
-    def next_command(self, inventory: str, typed: Sequence[str]) -> str:
-        """Return the suggested shell line, if any. A lasting error never suggests the ``typed`` command again."""
-        if self.next_step is None or (self.is_lasting and self.next_step.repeats(inventory, typed)):
-            return ""
-        return self.next_step.to_shell(inventory, typed)
 
 
 class RefusedError(OrchestratorError):

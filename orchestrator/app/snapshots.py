@@ -63,16 +63,12 @@ class SnapshotRequest:
         etcd: Path | None = None,
     ) -> SnapshotRequest:
         if wal and not at:
-            raise UsageError("--wal needs --at, which says how far to replay", suggest_retry("--at", "end"))
+            raise UsageError("--wal needs --at, which says how far to replay", suggest_retry(at="end"))
         replay = None
         if at:
             point = parse_at(at, namespaces)
             replay = ReplayRequest(point, tuple(wal or ()), confirmation, etcd, "unhashed" in (overrides or ()))
         return cls(parse_snapshot(typed), identity, replay, typed)
-
-    @property
-    def identity_options(self) -> tuple[str, ...]:
-        return ("--identity", str(self.identity)) if self.identity else ()
 
 
 def parse_at(text: str, namespaces: Sequence[str]) -> Point:

@@ -9,6 +9,7 @@ import signal
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from types import FrameType
 from typing import Any, NoReturn, TypeVar
@@ -19,8 +20,9 @@ from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
 from orchestrator.app.runs.outage import record_down_components
 from orchestrator.app.session.session import Session
+from orchestrator.cli.choices import render, render_remedy, typed_choices
 from orchestrator.core.report.documents import error_json
-from orchestrator.core.report.output import Export, Result
+from orchestrator.core.report.output import Export, Result, Suggesting
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
@@ -41,6 +43,8 @@ def run_command(
     # The task does not return the outcome: when `asyncio.run` restores SIGINT's handler, Python builds the `repr` of
     # the task with its result, which takes seconds for a large one.
     outcomes: list[Outcome] = []
+    typed = typed_choices()
+    session.render = lambda step: render(step, typed, str(session.suggested_inventory or ""))
 
     async def work() -> None:
         async with session:
@@ -104,6 +108,8 @@ def show(
 ) -> None:
     """Print a result, and then fail with its error, if it has one. A `Summary` needs no ``print_text``."""
     printer: Callable[[Any, Any], None] = print_text or print_summary
+    if isinstance(result, Suggesting):
+        result = replace(result, render=session.render)
     try:
         if as_json:
             print_json(result.document() if isinstance(result, Result) else result)
@@ -141,7 +147,7 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
 
     With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
     """
-    next_step = error.next_command(str(inventory or ""), sys.argv[1:])
+    next_step = render_remedy(error, typed_choices(), str(inventory or ""))
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
         print_error(stderr_console(), error, next_step, log)

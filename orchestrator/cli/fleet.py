@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Annotated, cast
 
@@ -13,6 +14,7 @@ from orchestrator.adapters.screen.backup_tables import print_fleet
 from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
 from orchestrator.app.session.session import Session
 from orchestrator.cli import options
+from orchestrator.cli.choices import render, typed_choices
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import run_command, show
 from orchestrator.core.inventory.fleet import choose_clusters
@@ -69,7 +71,10 @@ def fleet(
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
     clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
     limit_s = parse_period(time_limit) if time_limit else FLEET_JOB_S
-    request = FleetRequest(cast(FleetAction, action), file, clusters, limit_s, jobs, etcd, scheduler, identity, junit)
+    render_step = partial(render, typed=typed_choices())
+    request = FleetRequest(
+        cast(FleetAction, action), file, clusters, limit_s, jobs, etcd, scheduler, identity, junit, render_step
+    )
     session = Session(host_timeout=host_timeout, quiet=quiet)
     show(run_command(run_fleet, request, session), session, as_json, print_fleet)
 

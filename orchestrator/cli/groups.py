@@ -6,7 +6,7 @@ import gc
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module
-from typing import Any
+from typing import Any, ClassVar
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -105,6 +105,16 @@ def _import_commands(module: str) -> typer.Typer:
     return commands
 
 
+class CommandContext(typer.Context):
+    """A context that stays available after an error has left its command, so that a retry can be suggested."""
+
+    latest: ClassVar[CommandContext | None] = None
+
+    def __init__(self, *arguments: Any, **settings: Any) -> None:
+        super().__init__(*arguments, **settings)
+        CommandContext.latest = self
+
+
 class CommandGroup(TyperGroup):
     """A group that never truncates a command's summary, and never suggests a command that changes a cluster."""
 
@@ -119,7 +129,10 @@ class CommandGroup(TyperGroup):
         is_unknown = not ctx.resilient_parsing and self.get_command(ctx, name) is None
         if is_unknown and (similar := get_close_matches(name, _READ_ONLY.get(path, ()), n=1, cutoff=0.7)):
             ctx.fail(f"No such command {name!r}. Did you mean `{path} {similar[0]}`?")
-        return super().resolve_command(ctx, args)
+        found_name, command, rest = super().resolve_command(ctx, args)
+        if command:
+            command.context_class = CommandContext
+        return found_name, command, rest
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """List the commands with their full summaries."""
@@ -172,6 +185,14 @@ class LazyGroup(CommandGroup):
         summaries = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}
         self.commands = {name: TyperCommand(name, help=summary) for name, summary in summaries.items()}
         return super().shell_complete(ctx, incomplete)
+
+
+def find_command(name: str) -> Any:
+    """Return a command such as `plan` or `backup list`. Only its own module is imported."""
+    command: Any = LazyGroup()
+    for word in name.split():
+        command = command.get_command(None, word)
+    return command
 
 
 def find_repeated_option(command: Any, words: Sequence[str]) -> str:

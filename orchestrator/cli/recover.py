@@ -162,7 +162,7 @@ def recover(
     if undo and (at or out):
         raise UsageError("--undo cannot be combined with --at or -o")
     if keeps_immutable and not (replaces or undo):
-        raise UsageError("--keep-immutable needs --replace or --undo", suggest_retry("--replace") if not out else None)
+        raise UsageError("--keep-immutable needs --replace or --undo", suggest_retry(replace=True) if not out else None)
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         raise UsageError("-o accepts only yaml, and cannot be combined with --json or --replace")
     source: SnapshotRequest | HistoryRequest | UndoRequest

@@ -71,7 +71,7 @@ class ActionRunner:
                 )
             case Pause() as pause:
                 if not await self.confirm_pause(pause):
-                    raise HaltedError(pause.question, suggest_resume(self.plan.run, pause.answer_flag))
+                    raise HaltedError(pause.question, suggest_resume(self.plan.run, volumes_done=True))
             case LocalHook() as hook:
                 return await self.hooks.run(step, hook)
         return await remote.run_action(step.name, self.attempt, self.command(step))

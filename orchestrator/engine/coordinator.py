@@ -52,7 +52,7 @@ from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
 from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import TransferManager
-from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
+from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
 from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher
 
 _Item = TypeVar("_Item")
@@ -88,6 +88,7 @@ class Coordinator:
     late: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
+    render: Render = render_nothing
     _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
     _stragglers: Stragglers = field(init=False)
@@ -99,7 +100,9 @@ class Coordinator:
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
         self._fence = Fence(self.plan, self.attempt, self.remotes)
-        self._stragglers = Stragglers(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
+        self._stragglers = Stragglers(
+            self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late, self.render
+        )
         self._actions = ActionRunner(
             plan=self.plan,
             attempt=self.attempt,

@@ -139,7 +139,7 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
     if all(output.failure is Failure.TIMEOUT for output in failures.values()):
         limit_s = max(QUERY_S, *(output.limit_s for output in failures.values()))
         raise error_class(
-            with_advice(message, SLOW_HOST_ADVICE), suggest_retry("--host-timeout", f"{_TIMEOUT_FACTOR * limit_s:.0f}")
+            with_advice(message, SLOW_HOST_ADVICE), suggest_retry(host_timeout=f"{_TIMEOUT_FACTOR * limit_s:.0f}")
         )
     # `check` can say what a host's absence means for the cluster, but it would be refused the same login.
     is_absent = any(output.failure not in (*_LOGIN_FAILURES, Failure.HOST_KEY) for output in failures.values())

@@ -14,20 +14,19 @@ from typing import Any, TypeVar
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.runs.choices import absent_hosts
 from orchestrator.core.runs.late import (
     balancer_advice,
     can_wait,
     late_marker,
-    late_options,
     may_continue_with,
     may_continue_without,
-    without_options,
 )
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import agree, join_names
 from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
-from orchestrator.errors import HaltedError
+from orchestrator.errors import HaltedError, Render, render_nothing
 from orchestrator.ports import Clock, Remote, Reporter
 
 _Result = TypeVar("_Result")
@@ -50,6 +49,7 @@ class Stragglers:
     reporter: Reporter
     clock: Clock
     hosts: frozenset[str]
+    render: Render = render_nothing
     _advised: frozenset[str] = frozenset()  # masters named in the latest advice to the operator, to avoid repeating it
     _recorded: frozenset[str] = frozenset()  # late masters whose lateness is already recorded on the other masters
     _started: frozenset[str] = frozenset()  # masters whose etcd member is running and has passed the restore check
@@ -162,9 +162,7 @@ class Stragglers:
             self.reporter.note(f"{problem}: the others continue, and `resume` restores it later")
         elif masters != self._advised:
             self._advised = masters
-            command = suggest_resume(self.plan.run, *late_options(masters | self.hosts)).to_shell(
-                self.plan.inventory_path
-            )
+            command = self.render(suggest_resume(self.plan.run, late=sorted(masters | self.hosts)))
             self.reporter.note(
                 f"{problem}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
             )
@@ -192,4 +190,4 @@ class Stragglers:
             text = f"{names} {verb} not started yet: the others serve without {them}; resume the run when ready"
             # `resume` reads the plan from the masters. The late master's copy may predate a --without option, so the
             # suggested command repeats those options.
-            raise HaltedError(text, suggest_resume(self.plan.run, *without_options(self.plan)))
+            raise HaltedError(text, suggest_resume(self.plan.run, without=absent_hosts(self.plan)))

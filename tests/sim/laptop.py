@@ -18,6 +18,7 @@ from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.cli.choices import render_remedy
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
@@ -38,7 +39,7 @@ from tests.sim.hooks import HOOK_DURATION_S, LAPTOP
 from tests.sim.remote import SimRemote
 from tests.sim.world import World
 from tests.support import builders
-from tests.support.next_steps import assert_next_steps
+from tests.support.next_steps import assert_next_steps, choices_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +127,7 @@ async def _run_on_new_laptop(
     except asyncio.CancelledError:
         return LaptopSession(laptop.link, run=laptop.run)
     except OrchestratorError as error:
-        suggested = error.next_command("prod.yml", typed.split())
+        suggested = render_remedy(error, choices_of(typed), "prod.yml")
         assert_next_steps(typed.split(), error.exit_code, f"next: {suggested}", error.message)
         return LaptopSession(laptop.link, error=error, run=laptop.run, plan=laptop.plan)
     finally:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import cast
 
 from orchestrator.app.restore.undo import UndoKind
+from orchestrator.cli.choices import Choices, apply_step
 from orchestrator.core.report.result import next_command
 from orchestrator.errors import NextStep, suggest_command
 from tests.sim.clock import run_in_virtual_time
@@ -32,7 +33,7 @@ def follow_next_commands(begin: InitialCommands, vendor: VendorBehaviour | None 
             if len(typed) == MAX_COMMANDS:
                 scenario.violations.append(f"following next: never finishes: {' '.join(typed)}")
                 break
-            typed.append(step.words[0])
+            typed.append(step.command)
             scenario.sessions.append(await _run_command(world, step, len(typed)))
         hosts = [host for host in world.hosts.values() if host.name not in world.gone_workers]
         problems = [violation for host in world.masters for violation in check_serving(world, host)]
@@ -54,31 +55,38 @@ async def _next_step(world: World, session: LaptopSession) -> NextStep | None:
     step = session.error.next_step if session.error else suggest_command("status", session.run or RUN)
     if session.error and never_started(session.error):
         return suggest_command("plan")
-    if step and step.words[0] == "status":
-        outlook = await status(world, step.words[1])
-        if "--watch" in outlook.choices[0].command.words:  # the operator watches until the holder's steps have ended
+    if step and step.command == "status":
+        outlook = await status(world, step.arguments[0])
+        if "watch" in outlook.choices[0].step.options:  # the operator watches until the holder's steps have ended
             await asyncio.sleep(20 * TAKEOVER_AFTER_S)
-            outlook = await status(world, step.words[1])
-        return outlook.choices[0].command if outlook.is_open or outlook.sentence.startswith("UNDONE") else None
+            outlook = await status(world, step.arguments[0])
+        return outlook.choices[0].step if outlook.is_open or outlook.sentence.startswith("UNDONE") else None
     return step
 
 
 async def _run_command(world: World, step: NextStep, number: int) -> LaptopSession:
-    command, *words = step.words
-    world.late = frozenset(_option_values("--late", words))
-    world.inventory = world.inventory.leave_out(_option_values("--without", words))
+    command = step.command
+    world.late = frozenset(_option_values(step, "late"))
+    world.inventory = world.inventory.leave_out(_option_values(step, "without"))
     if command == "resume":
-        return await resume(world, words[0])
+        return await resume(world, step.arguments[0])
     if command in ("abort", "rollback", "unlock"):
-        return await undo_run(world, cast(UndoKind, command), words[0])
+        return await undo_run(world, cast(UndoKind, command), step.arguments[0])
     assert command in ("plan", "restore"), step
-    plan = make_plan(world.inventory, f"{RUN}{number}", manual="manual" in words, serves=bool(world.quorum()))
-    taken_over = _option_values("--take-over", words)
+    plan = make_plan(
+        world.inventory,
+        f"{RUN}{number}",
+        manual="manual" in _option_values(step, "strategy"),
+        serves=bool(world.quorum()),
+    )
+    taken_over = _option_values(step, "take_over")
     return await (take_over(world, plan, taken_over[0]) if taken_over else restore(world, plan))
 
 
-def _option_values(option: str, words: list[str]) -> list[str]:
-    return [words[index + 1] for index, word in enumerate(words) if word == option]
+def _option_values(step: NextStep, option: str) -> tuple[str, ...]:
+    suggested = apply_step(step, Choices(), "prod.yml")
+    assert suggested, step
+    return cast(tuple[str, ...], suggested.options.get(option, ()))
 
 
 # --- initial commands of scenarios ------------------------------------------------------------------------

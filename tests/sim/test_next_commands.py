@@ -79,7 +79,7 @@ def test_permanently_lost_worker_is_eventually_skipped():
     scenario = follow_next_commands(restore_without_worker)
     assert (scenario.violations, scenario.operation) == ([], "resume resume")
     assert [session.error.down for session in scenario.sessions[:2]] == [{}, {}], "the control plane runs meanwhile"
-    assert scenario.sessions[1].error.next_step.words[-2:] == ("--without", "worker-1")
+    assert scenario.sessions[1].error.next_step.options == {"without": ["worker-1"]}
 
 
 def test_finish_deletes_what_a_rollback_and_its_restore_have_left():

@@ -55,7 +55,7 @@ class _Operator:
         return session
 
     async def _follow_advice(self, error: OrchestratorError, faults: Faults) -> None:
-        message, suggested = error.message, error.next_step.words[0] if error.next_step else ""
+        message, suggested = error.message, error.next_step.command if error.next_step else ""
         if never_started(error):
             self.chosen, self.undo = None if not self.undo else self.chosen, ""
         elif " undone" in message:

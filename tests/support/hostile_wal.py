@@ -11,7 +11,7 @@ from orchestrator.core.replay.point import AtEnd, BeforeDeletion
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import locate, snapshot_buckets
 from orchestrator.core.report.changes import change_rows, changes_document, reach_lines
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import OrchestratorError, render_nothing
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_search import search_entries
 from tests.support.wal import (
@@ -52,7 +52,7 @@ def use_segment(segment):
     inference = WriteInference(MemoryScratch(), lambda _: True, 0, 3, allows_gaps=True)
     read_copies(inference, copies)
     log = inference.finish()
-    document = changes_document(list_changes(log.writes(), b"/registry/", ChangeFilter()), log, (), (), ())
+    document = changes_document(list_changes(log.writes(), b"/registry/", ChangeFilter()), log, (), (), render_nothing)
     change_rows(document)
     reach_lines(document)
     ActionFinder().add_all(find_edits(log.writes(), b"/registry/", ObjectReader(read_schema()), {}))

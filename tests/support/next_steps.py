@@ -11,9 +11,13 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
+import typer
+
+from orchestrator.cli.choices import Choices, read_choices, render
+from orchestrator.errors import Render
 from tests.unit.cli.typed import commands
 
-_LABELLED = re.compile(r"^ *(?:next:?|or:|to undo:?|rollback|finish) +(orchestrator .*)$", re.MULTILINE)
+_LABELLED = re.compile(r"^ *(?:next:|or:|to undo:?|rollback|finish) +(orchestrator .*)$", re.MULTILINE)
 _UNLABELLED = re.compile(r"^ +(orchestrator (?:recover|plan) -.*|orchestrator recover .*)$", re.MULTILINE)
 _IN_JSON = re.compile(r'^ *"next": ("orchestrator .*"),?$', re.MULTILINE)
 _LASTING_CODES = (3, 5, 12, 64)
@@ -58,6 +62,24 @@ def parse(words: tuple[str, ...]) -> Parsed:
     twice = (option.name for option, n in uses.items() if n > (len(set(values[option.name])) if option.multiple else 1))
     given = {option.name: value for option in order if (value := context.params.get(option.name))}
     return Parsed(name, given, frozenset(context.params), frozenset(twice))
+
+
+def context_of(line: str) -> Any:
+    """Return Click's context for a command line without the program's name."""
+    words = shlex.split(line)
+    name = parse(tuple(words)).command
+    command = all_commands()[name]
+    return command.make_context(name, words[len(name.split()) :], parent=typer.Context(command))
+
+
+@cache
+def choices_of(line: str) -> Choices:
+    return read_choices(context_of(line))
+
+
+def render_after(line: str = "check -i prod-1.yml") -> Render:
+    """Return the function that renders the suggestions of this typed command."""
+    return lambda step: render(step, choices_of(line))
 
 
 def assert_next_steps(typed: Sequence[object], code: int, out: str, err: str = "") -> None:

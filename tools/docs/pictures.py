@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 from rich.console import Console
@@ -19,6 +20,7 @@ from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status
+from orchestrator.cli.choices import Choices, render
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
@@ -34,6 +36,7 @@ from tools.docs.markdown import ROOT
 PICTURES = ROOT / "docs" / "pictures"
 COLUMNS, MAX_BYTES = 80, 100_000
 INVENTORY = "orchestrator.yml"
+RENDER = partial(render, typed=Choices(), inventory=INVENTORY)
 LAPTOP, SNAPSHOT = "ana@laptop", "/home/ana/backup.db"
 """The screenshots show these instead of the machine and the path that the demo really used."""
 _FONTS = re.compile(r"@font-face \{.*?\}\s*", re.DOTALL)
@@ -64,7 +67,7 @@ def draw_status(plan: Plan, events: Sequence[Event]) -> None:
     run_outlook = summarize_status(
         plan, records, claims, "", find_outage(plan, first), now_s, still_down(plan, records)
     )
-    print_status(console, RunStatus(plan, records, claims, run_outlook, inventory=str(INVENTORY)))
+    print_status(console, RunStatus(plan, records, claims, run_outlook, render=RENDER))
     save(console, "status", "status")
 
 
@@ -95,8 +98,8 @@ def draw(directory: Path) -> None:
     plan = plan.model_copy(update={"snapshot_path": SNAPSHOT})
     events = tuple(read_journal(directory))
     console = terminal()
-    next_command = suggest_command("restore", "--snapshot", SNAPSHOT).to_shell(INVENTORY)
-    print_plan(console, PlanPreview(plan, next_command=next_command))
+    next_step = suggest_command("restore", snapshot=SNAPSHOT)
+    print_plan(console, PlanPreview(plan, next_step=next_step, render=RENDER))
     save(console, "plan", "plan --snapshot backup.db")
     draw_status(plan, events)
     draw_live(plan, events)

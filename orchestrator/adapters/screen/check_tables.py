@@ -29,8 +29,8 @@ def print_check(console: Console, result: CheckResult) -> None:
     print_findings(console, result.findings, result.hosts)
     if not (result.error and result.diagnosis in result.error.message):
         print_text(console, result.diagnosis, "diagnosis: ")
-    if result.next_command and not result.error:  # the error suggests the command
-        print_next_command(console, result.next_command)
+    if result.next_step and not result.error:  # the error suggests the command
+        print_next_command(console, result.render(result.next_step))
 
 
 def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequence[str] = ()) -> None:

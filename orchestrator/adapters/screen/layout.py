@@ -47,7 +47,9 @@ def print_pairs(console: Console, lines: Lines) -> None:
     width = max(len(label) for label, _ in lines)
     for label, value in lines:
         prefix, text = label.ljust(width + 2), printable(value)
-        if label == "next" or value.startswith(("orchestrator ", "kubectl ")):
+        if label == "next":
+            print_next_command(console, value)
+        elif value.startswith(("orchestrator ", "kubectl ")):
             console.print(Text.assemble((prefix, "dim"), text), soft_wrap=True)
         else:
             print_text(console, text, prefix, "dim")

@@ -36,7 +36,9 @@ _CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", Chang
 
 def print_plan(console: Console, preview: render.PlanPreview) -> None:
     """Print what the plan would do. What decides comes last, where it stays on the screen."""
-    plan, next_command = preview.plan, preview.next_command
+    plan = preview.plan
+    next_command = preview.render(preview.next_step) if preview.next_step else ""
+    saving_command = preview.render(preview.saving_step) if preview.saving_step else ""
     shows_steps = preview.shows_steps or bool(preview.verbose)
     resource_costs = preview.rows if preview.lists_objects else ()
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
@@ -58,10 +60,10 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_cost(console, plan.cost, resource_costs)
     print_heading(console, render.plan_headline(plan))
     print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
-    if preview.saving_command and not next_command:  # a prompt follows
-        print_next_command(console, preview.saving_command, "to lose less: ")
-    elif preview.saving_command:
-        print_next_command(console, preview.saving_command)
+    if saving_command and not next_command:  # a prompt follows
+        print_next_command(console, saving_command, "to lose less: ")
+    elif saving_command:
+        print_next_command(console, saving_command)
         print_next_command(console, next_command, "  or: ")
         print_text(console, "restores only the snapshot, as shown above", " " * 6)
     elif next_command:

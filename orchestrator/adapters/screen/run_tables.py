@@ -18,7 +18,7 @@ from orchestrator.adapters.screen.layout import (
     print_columns,
     print_heading,
     print_labelled,
-    print_lines,
+    print_next_command,
     print_pairs,
     print_rows,
     print_summary,
@@ -98,7 +98,7 @@ def print_status(console: Console, status: RunStatus | RunList) -> None:
     print_stopped_components(console, outlook.down)
     for number, option in enumerate(outlook.choices):
         label = "  or: " if number else "next: "
-        console.print(Text.assemble((label, "bold"), option.command.to_shell(status.inventory)), soft_wrap=True)
+        print_next_command(console, status.render(option.step), label)
         print_text(console, option.meaning, " " * 6)
     print_heading(console, f"Run {plan.run}: {plan.kind} of {plan.inventory.cluster}, plan {plan.sha256[:12]}")
     for line in holder_lines(plan.masters, status.claims, status.unreachable):
@@ -125,11 +125,12 @@ def print_runs(console: Console, runs: RunList) -> None:
         print_text(console, reason, "unreadable: ")
     for run in (run for run in history.runs if run.commands):
         print_heading(console, kept_data_heading(run))
-        print_pairs(console, kept_data_lines(run, runs.inventory))
+        print_pairs(console, kept_data_lines(run, runs.render))
     print_stopped_components(console, runs.down)
     if runs.is_recent:
-        check = suggest_command("check").to_shell(runs.inventory)
-        print_lines(console, ("", f"To check the cluster's health: {check}"))
+        console.print()
+        print_next_command(console, runs.render(suggest_command("check")))
+        print_text(console, "checks the cluster's health", " " * 6)
 
 
 def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text, Text]]:

@@ -70,7 +70,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         search.measure_loss(),
         best.replay,
         search.unused,
-        session.shell_line(suggest_plan(str(request.path), snapshot, observation)),
+        suggest_plan(str(request.path), snapshot, observation),
     )
 
 
@@ -86,6 +86,6 @@ async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observa
     if not request.directory and any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
         raise RefusedError(
             "the members have a quorum: take a backup instead, or name data that was moved aside with --from HOST:DIR",
-            suggest_command("backup", "--to", "."),
+            suggest_command("backup", to="."),
         )
     return observation

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from orchestrator.app.backups.salvage_remains import Remains
 from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.backups.salvage_search import Salvaged, Search
@@ -44,11 +42,9 @@ def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:
 
 def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observation) -> NextStep:
     if other.base.selector:
-        return suggest_retry("--from", other.base.selector)
-    plan = suggest_plan(other.reach.base, other.reach.snapshot.facts, observation)
-    identity = ("--identity", str(request.identity)) if request.identity else ()
-    unhashed = ("--override", "unhashed") if request.allow_unhashed else ()
-    return replace(plan, words=(*plan.words, *identity, *unhashed))
+        return suggest_retry(from_=other.base.selector)
+    overrides = ["unhashed"] if request.allow_unhashed else []
+    return suggest_plan(other.reach.base, other.reach.snapshot.facts, observation, *overrides)
 
 
 def nothing_salvaged_error(
@@ -68,12 +64,12 @@ def nothing_salvaged_error(
     )
 
 
-def suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observation) -> NextStep:
+def suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observation, *overridden: str) -> NextStep:
     """Return the `plan` command, with the options without which it would be refused."""
-    options = [word for host in observation.reasons for word in ("--without", host)]
+    overrides = list(overridden)
     live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
     if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
-        options += ("--override", "other-cluster")
+        overrides.append("other-cluster")
     if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
-        options += ("--override", "quorum-healthy")
-    return suggest_command("plan", "--snapshot", address, *options)
+        overrides.append("quorum-healthy")
+    return suggest_command("plan", snapshot=address, without=list(observation.reasons), override=overrides)

@@ -34,10 +34,18 @@ from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_status import summarize_status
 from orchestrator.core.runs.timeline import find_outage
 from orchestrator.core.text import format_duration, format_size
-from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UsageError, suggest_command
+from orchestrator.errors import (
+    HaltedError,
+    OrchestratorError,
+    RefusedError,
+    Render,
+    UsageError,
+    render_nothing,
+    suggest_command,
+)
 
 
-def execute_task(task_json: str) -> str:
+def execute_task(task_json: str, render: Render = render_nothing) -> str:
     """Run a task that is given as JSON, and return its result as JSON. A failure is also returned as a result."""
     task = ClusterTask.model_validate_json(task_json)
     started_s, name = time.monotonic(), Path(task.inventory).name
@@ -48,8 +56,6 @@ def execute_task(task_json: str) -> str:
     except OrchestratorError as error:
         outcome = ClusterOutcome(error.message, error=error)
     next_step = outcome.error.next_step if outcome.error else None
-    given = {"--identity": task.identity, "--host-timeout": task.host_timeout}
-    typed = [f"{option}={value}" for option, value in given.items() if value]
     return ClusterResult(
         cluster=name,
         inventory=task.inventory,
@@ -58,7 +64,9 @@ def execute_task(task_json: str) -> str:
         age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
         took_s=round(time.monotonic() - started_s, 3),
         exit_code=outcome.error.exit_code if outcome.error else 0,
-        next=next_step.to_shell(task.inventory, typed) if next_step and next_step.kind != "again" else "",
+        next=render(next_step.with_options(inventory=task.inventory))
+        if next_step and next_step.kind != "again"
+        else "",
     ).model_dump_json()
 
 

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,7 +28,15 @@ from orchestrator.core.report.fleet import (
     sort_worst_last,
 )
 from orchestrator.core.text import format_duration, join_names, pluralize
-from orchestrator.errors import OrchestratorError, UnreachableError, UsageError, suggest_external, suggest_retry
+from orchestrator.errors import (
+    OrchestratorError,
+    Render,
+    UnreachableError,
+    UsageError,
+    render_nothing,
+    suggest_external,
+    suggest_retry,
+)
 from orchestrator.ports import Executor, Reporter, TaskLostError
 
 if TYPE_CHECKING:
@@ -50,6 +59,7 @@ class FleetRequest:
     scheduler: str = ""
     identity: Path | None = None
     junit: Path | None = None
+    render: Render = render_nothing  # unlike the session's, it can be pickled for a spawned process
 
 
 async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
@@ -61,7 +71,8 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
         local = {"identity": str(request.identity or ""), "host_timeout": session.host_timeout}
         tasks = build_tasks(request.action, request.clusters, request.etcd)
         tasks = tuple(task.model_copy(update=local) for task in tasks)
-        executor, jobs = LocalProcesses(execute_task), request.jobs or default_job_count(request.action)
+        executor = LocalProcesses(partial(execute_task, render=request.render))
+        jobs = request.jobs or default_job_count(request.action)
         for task in tasks:
             preload(task)
     results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
@@ -120,7 +131,7 @@ def dask_executor(address: str, reporter: Reporter) -> DaskWorkers:
     if scheme != "tls":
         raise UsageError(
             f"{address} is not encrypted: anyone on that network could send commands to the workers",
-            suggest_retry("--scheduler", f"tls://{endpoint}"),
+            suggest_retry(scheduler=f"tls://{endpoint}"),
         )
     if not endpoint.rpartition(":")[2].isdecimal():
         raise UsageError(f"{address} has no port (expected for example tls://10.0.0.5:8786)")

@@ -29,7 +29,7 @@ from orchestrator.core.replay.undo import RevisionRange, Undo, plan_undo
 from orchestrator.core.report.actions import ActionFormat
 from orchestrator.core.report.changes import ChangesResult, changes_document
 from orchestrator.core.text import format_utc
-from orchestrator.errors import OrchestratorError, RefusedError, UsageError
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, ObjectKey, parse_key
@@ -45,13 +45,6 @@ class LogRequest:
     wal_directories: Sequence[Path] = ()
     identity: Path | None = None
     backup: SnapshotRequest | None = None
-
-    def options(self, session: Session, encryption_config: str | None) -> list[str]:
-        """Return the options with which another command finds the same cluster, WAL and keys."""
-        options = ["-i", str(session.inventory_path)] if session.inventory_path else []
-        options += [word for directory in self.wal_directories for word in ("--wal", str(directory))]
-        options += ["--identity", str(self.identity)] if self.identity else []
-        return options + (["--encryption-config", encryption_config] if encryption_config else [])
 
 
 @dataclass(slots=True)
@@ -185,17 +178,20 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
     if any(edit.lacks_old for _, edits in listed for edit in edits):
         advice = "an older backup may have them" if log.backup else "--snapshot BACKUP may have them"
         log.notes.append(f"some earlier values are older than the WAL and the members' history; {advice}")
-    options = request.source.options(session, request.encryption_config)
-    options += ["--snapshot", log.backup_address] if log.backup_address else []  # by then, `latest` may be newer
+
+    def render(undo: NextStep) -> str:
+        options = {"snapshot": log.backup_address, **undo.options}  # by then, `latest` may be newer
+        return session.render(undo.with_options(**options))
+
     is_brief = not (request.as_json or request.shows_diffs)
     style = ActionFormat(
-        log.reader, options, request.show_secrets, write_yaml if request.shows_diffs else None, is_brief
+        log.reader, render, request.show_secrets, write_yaml if request.shows_diffs else None, is_brief
     )
     with interruptible():
         # An entry for every write takes more memory than all the rest, so they are made only if they are shown.
         is_needed = request.as_json or request.lists_writes or not listed
         changes = list_changes(writes.log.writes() if is_needed else (), writes.prefix, wanted, keys.known.try_decrypt)
-        document = changes_document(changes, writes.log, writes.sources, log.notes, options, writes.beginning)
+        document = changes_document(changes, writes.log, writes.sources, log.notes, render, writes.beginning)
         actions = tuple(style.entry(action, edits) for action, edits in listed)
     document = document.model_copy(update={"actions": actions, "unattributed": found.unattributed})
     return ChangesResult(document, request.lists_writes, session.has_inventory)

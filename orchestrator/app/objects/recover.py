@@ -30,14 +30,12 @@ from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.objects.compare import OVERWRITE_ADVICE
-from orchestrator.core.objects.immutable import KEEP_ADVICE
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_resource
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.recovery import RecoveryResult
 from orchestrator.engine.stop import interruption_error
-from orchestrator.errors import NextStep, suggest_external, suggest_retry
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.ports import ApiClient
 
@@ -70,7 +68,7 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
                 await confirm_name(result.cluster, request.confirm)
             outcome = await apply_recovery(live, result.plan)
             result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))
-        options = (*result.options, *(("--confirm", request.confirm) if request.confirm else ()))
+        options = {**result.options, "confirm": request.confirm}
         # Only now, because the recovery may have created the workloads that use the claims.
         result = replace(result, claim_steps=await find_claim_steps(live, result.plan, result.kubectl_options, options))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
@@ -79,20 +77,18 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
     if request.dry_run:
         return result
     next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
-    if not next_step and any(item.reason.endswith(KEEP_ADVICE) for item in result.plan.items):
-        next_step = suggest_retry("--keep-immutable")
-    next_step = next_step or _show_later_change(result.plan, request, session)
+    if not next_step and any(item.obstacle == "immutable" for item in result.plan.items):
+        next_step = suggest_retry(keep_immutable=True)
+    next_step = next_step or _show_later_change(result.plan, request)
     return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
 
 
-def _show_later_change(plan: RecoveryPlan, request: RecoverRequest, session: Session) -> NextStep | None:
+def _show_later_change(plan: RecoveryPlan, request: RecoverRequest) -> NextStep | None:
     """Suggest a look at the first conflict of an undo. `--replace` would lose that change, so it is not suggested."""
-    key = next((item.key for item in plan.items if item.reason.endswith(OVERWRITE_ADVICE)), None)
+    key = next((item.key for item in plan.items if item.obstacle == "later-change"), None)
     if key is None or not isinstance(request.source, UndoRequest):
         return None
-    options = request.source.options(session, request.encryption_config)
-    options += ["-n", key.namespace] if key.namespace else []
-    return suggest_external("orchestrator", "changes", f"{kubectl_resource(key)}/{key.name}", *options, "--diff")
+    return suggest_command("changes", f"{kubectl_resource(key)}/{key.name}", namespace=key.namespace, diff=True)
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
@@ -133,9 +129,10 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
     plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
-    options = _follow_up_options(request, snapshot, session)
+    options = _follow_up_options(request, snapshot)
     kubectl_options = ("--kubeconfig", str(request.kubeconfig)) if request.kubeconfig else ()
-    return RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, created, kubectl_options), live
+    result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, created, kubectl_options)
+    return replace(result, render=session.render), live
 
 
 async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiClient, str]:
@@ -148,16 +145,10 @@ async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiCl
     return kubectl, kubectl.cluster
 
 
-def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot, session: Session) -> tuple[str, ...]:
-    source, inventory = request.source, session.inventory_path
-    options = ["--kubeconfig", str(request.kubeconfig)] if request.kubeconfig else []
-    options += ["-i", str(inventory)] if inventory else []
+def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot) -> dict[str, Change]:
+    source = request.source
     if isinstance(source, SnapshotRequest):
-        options += ["--snapshot", snapshot.address]  # by then, `latest` may be newer
+        address = snapshot.address  # by then, `latest` may be newer
     else:
-        options += ["--snapshot", source.backup.typed] if isinstance(source, UndoRequest) and source.backup else []
-        options += [word for directory in source.wal_directories for word in ("--wal", str(directory))]
-    options += [word for name in request.selection.overrides for word in ("--override", name)]
-    options += ["--identity", str(source.identity)] if source.identity else []
-    options += ["--encryption-config", request.encryption_config] if request.encryption_config else []
-    return (*options, *snapshot.point_options)
+        address = source.backup.typed if isinstance(source, UndoRequest) and source.backup else ""
+    return {"snapshot": address, "override": request.selection.overrides, "at": snapshot.point}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from urllib.parse import quote
@@ -13,6 +13,7 @@ from orchestrator.core.objects.recovery import RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.volumes import claim_to_bind
 from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S
+from orchestrator.errors import Change
 
 
 async def wait_for_claims(live: LiveApi, recovery: RecoveryPlan, outcome: RecoveryOutcome) -> RecoveryOutcome:
@@ -36,7 +37,7 @@ async def wait_for_claims(live: LiveApi, recovery: RecoveryPlan, outcome: Recove
 
 
 async def find_claim_steps(
-    live: LiveApi, recovery: RecoveryPlan, kubectl_options: Sequence[str], recover_options: Sequence[str]
+    live: LiveApi, recovery: RecoveryPlan, kubectl_options: Sequence[str], recover_options: Mapping[str, Change]
 ) -> tuple[ClaimSteps, ...]:
     displaced = sorted((item for item in recovery.items if item.volumes_to_retain is not None), key=lambda i: i.key)
     found = []

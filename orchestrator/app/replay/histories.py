@@ -84,7 +84,7 @@ def _later_history_error(point: AtRevision | BeforeDeletion, revision: int | Non
     return RefusedError(
         f"the latest deletion that matches {point} is in {copy}, after a restore, and this backup is from before that "
         f"restore; use a backup from between the two, or `recover` without --snapshot{earlier}",
-        suggest_command("changes", "--deleted"),
+        suggest_command("changes", deleted=True),
     )
 
 

@@ -140,7 +140,7 @@ async def write_replayed(
         source.address,
         metadata=_inherit_metadata(source, base, facts),
         replay=replay_facts,
-        point_options=tuple(replay_facts.options),
+        point=str(replay_facts.revision),
         facts=facts,
     )
 

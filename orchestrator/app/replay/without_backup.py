@@ -98,4 +98,4 @@ def write_objects(values: Mapping[bytes, Value], revision: int, description: str
         write_snapshot(path, {b"key": as_bucket(values, revision), b"meta": ()}, _PAGE_BYTES, UNCONFIRMED_TRANSACTION)
     except OSError as error:
         raise cannot_write_error(path, error) from error
-    return ReadableSnapshot(path, description, point_options=("--at", str(revision)))
+    return ReadableSnapshot(path, description, point=str(revision))

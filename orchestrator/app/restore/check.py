@@ -10,7 +10,6 @@ from pathlib import Path
 
 from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.app.restore.cost import scan_snapshot
-from orchestrator.app.restore.planning import host_options
 from orchestrator.app.session import checking
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import examine_health
@@ -52,11 +51,11 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster, overrides = await session.cluster(), request.overrides
     snapshot, metadata, nodes = None, b"", None
-    selection = Selection("", overrides, tuple(host_options(cluster.inventory, request.take_over)))
+    selection = Selection("", overrides)
     if source and request.snapshot:
         scan = scan_snapshot(cluster, source.path, overrides)
         snapshot, metadata, nodes = scan.facts, source.metadata, scan.nodes
-        selection = Selection(source.address, overrides, (*selection.options, *request.snapshot.identity_options))
+        selection = Selection(source.address, overrides, bool(request.snapshot.identity))
     method = checking.restore_method(checking.resolve_strategy(cluster, ""), None, request.take_over)
     preflight = await checking.run_preflight(
         cluster, snapshot, overrides, method, backup_metadata=metadata, nodes=nodes, all_must_answer=False
@@ -72,7 +71,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         with_causes_first(findings, diagnosis.causes),
         (*facts_by_host, *preflight.observation.unreachable),
         diagnosis.sentence,
-        session.shell_line(diagnosis.command) if diagnosis.command else "",
+        diagnosis.command,
     )
     try:
         preflight.require_passed(cluster.inventory, request.take_over)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.restore.planning import PlanRequest, make_plan, options_for
+from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
@@ -16,9 +16,8 @@ from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.errors import UsageError, suggest_command
-
-_AT_END = ("--at", "end")
+from orchestrator.core.runs.choices import restore_choices
+from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_variant
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,21 +47,25 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
 
 def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
     """Add the command that runs the plan and, if `--at end` is recommended, the one that loses less."""
-    options = options_for(preview.plan)
-    run, saving = suggest_command("restore", *options), suggest_command("restore", *options, *_AT_END)
+    plan = preview.plan
     if saved:
-        run, saving = (
-            suggest_command("apply", str(saved)),
-            suggest_command("plan", *options, *_AT_END, "-o", str(saved)),
-        )
-    saving_command = session.shell_line(saving) if preview.plan.loses_savable_writes else ""
-    shown = preview_plan(session, preview.plan, session.shell_line(run))
-    return replace(shown, rows=preview.rows, lists_objects=preview.lists_objects, saving_command=saving_command)
+        run = suggest_command("apply", str(saved), inventory=None)  # a plan has its own inventory
+        saving = _suggest_saving("plan", plan, out=str(saved))
+    else:
+        run = suggest_variant("restore", **restore_choices(plan))
+        saving = _suggest_saving("restore", plan)
+    shown = preview_plan(session, plan, run)
+    return replace(shown, rows=preview.rows, lists_objects=preview.lists_objects, saving_step=saving)
+
+
+def _suggest_saving(command: str, plan: Plan, out: str = "") -> NextStep | None:
+    if not plan.loses_savable_writes:
+        return None
+    return suggest_variant(command, **restore_choices(plan)).with_options(at="end", out=out)
 
 
 async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
-    saving = suggest_command("plan", *options_for(plan), *_AT_END) if plan.loses_savable_writes else None
-    await confirm_plan(session, plan, rows, saving)
+    await confirm_plan(session, plan, rows, _suggest_saving("plan", plan))
     await confirm_destroyed(session, plan.inventory.left_out)
 
 

@@ -25,7 +25,7 @@ from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.engine.observe import read_text
-from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.errors import RefusedError, suggest_variant
 from orchestrator.ports import HostReadError
 
 _RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member"))
@@ -45,9 +45,7 @@ async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPre
     cluster = await session.cluster()
     plan = await plan_join(cluster, request.host, request.overrides, request.etcd)
     if request.dry_run:
-        overrides = (word for name in sorted(request.overrides) for word in ("--override", name))
-        next_command = session.shell_line(suggest_command("join", request.host, *overrides))
-        return preview_plan(session, plan, next_command)
+        return preview_plan(session, plan, suggest_variant("join", request.host))
     await confirm_plan(session, plan)
     completed = await run_plan(cluster, plan)
     await report_agent_result(cluster, plan, request.host)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,7 +21,6 @@ from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.snapshot import check_other_machines
-from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -76,9 +74,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         cluster, scan.facts, overrides, method, backup_metadata=source.metadata, nodes=scan.nodes
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
-    options = selection_options(cluster.inventory, source.address, overrides, take_over)
-    strategy_words = strategy_options(strategy_name if request.strategy else "", uploaded_tool)
-    refuse_blocked(preflight.findings, options, [*source.point_options, *strategy_words])
+    refuse_blocked(preflight.findings, {"snapshot": source.address, "at": source.point})
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing = await asyncio.gather(
@@ -102,29 +98,6 @@ def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> 
             f"{source.address} was replayed, but no real etcd has confirmed it; name its base as the snapshot and add "
             f"--at {scan.facts.revision}, or repeat `snapshot replay` with -i or --etcd"
         )
-
-
-def selection_options(inventory: Inventory, snapshot: str, overrides: Iterable[str], take_over: str) -> list[str]:
-    """Return the command-line options that select this snapshot and these hosts for `check`, `plan` or `restore`."""
-    options = ["--snapshot", snapshot, *(word for name in sorted(overrides) for word in ("--override", name))]
-    return [*options, *host_options(inventory, take_over)]
-
-
-def host_options(inventory: Inventory, take_over: str) -> list[str]:
-    options = [word for host in (*inventory.left_out, *inventory.skipped) for word in ("--without", host.name)]
-    options += [word for name in inventory.gone for word in ("--gone", name)]
-    return [*options, "--take-over", take_over] if take_over else options
-
-
-def strategy_options(strategy: str, tool: ToolFile | None) -> list[str]:
-    """Return the command-line options that select this strategy and etcdutl binary for `plan` or `restore`."""
-    return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
-
-
-def options_for(plan: Plan) -> list[str]:
-    """Return the command-line options with which `plan` or `restore` makes this plan again."""
-    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
-    return [*options, *plan.replay_options, *strategy_options(plan.strategy, plan.tool)]
 
 
 def _plan_restore(

@@ -7,7 +7,6 @@ from pathlib import Path
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
-from orchestrator.app.restore.planning import options_for, selection_options, strategy_options
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -16,6 +15,7 @@ from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.report.runbook import runbook_markdown
+from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.text import printable
 from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external
 from orchestrator.formats import FormatError, NewerFormatError
@@ -43,8 +43,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
                 f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
             )
     refuse_claimed(preflight.observation, plan.undoes)
-    options = selection_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
-    refuse_blocked(preflight.findings, options, [*plan.replay_options, *strategy_options(plan.strategy, plan.tool)])
+    refuse_blocked(preflight.findings, restore_choices(plan), plan.overrides)
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
         changes.append(reason)
@@ -55,7 +54,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
 
 
 def _suggest_new_plan(plan: Plan) -> NextStep:
-    return suggest_command("plan", *options_for(plan))
+    return suggest_command("plan", **restore_choices(plan))
 
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:

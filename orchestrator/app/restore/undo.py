@@ -36,6 +36,7 @@ from orchestrator.core.plans.undo.paths import with_planned_paths
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.runs.choices import with_choices_of
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
@@ -91,12 +92,10 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     cluster = await session.cluster()
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
     if request.dry_run:
-        flags = [word for name in planned.plan.overrides for word in ("--override", name)]
-        flags += [word for name in session.without or () for word in ("--without", name)]
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks, so an id changes the plan.
         named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
-        next_command = session.shell_line(suggest_command(planned.kind, *named, *flags))
-        return preview_plan(session, planned.plan, next_command)
+        next_step = suggest_command(planned.kind, *named, override=planned.plan.overrides)
+        return preview_plan(session, planned.plan, next_step)
     await confirm_plan(session, planned.plan)
     await confirm_destroyed(session, cluster.inventory.left_out)
     return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
@@ -239,8 +238,7 @@ async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFact
 
 
 def _suggest_again(undo: PlannedUndo) -> NextStep:
-    overrides = (word for name in undo.plan.overrides for word in ("--override", name))
-    return suggest_command(undo.kind, undo.target.plan.run, *overrides)
+    return suggest_command(undo.kind, undo.target.plan.run, override=undo.plan.overrides)
 
 
 def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -278,7 +276,7 @@ async def _build_plan(
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
     )
     phases = drop_waits_without_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
-    return assemble_plan(
+    undo = assemble_plan(
         cluster,
         kind,
         run,
@@ -288,9 +286,10 @@ async def _build_plan(
         undoes=plan.run,
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
-        snapshot_path="" if plan.had_quorum or kind is not PlanKind.ABORT else plan.snapshot_path,
-        replay=None if plan.had_quorum or kind is not PlanKind.ABORT else plan.replay,
     )
+    if plan.had_quorum or kind is not PlanKind.ABORT:
+        return undo
+    return with_choices_of(plan, undo)  # the cluster still needs that restore
 
 
 async def _fence(undo: PlannedUndo) -> None:

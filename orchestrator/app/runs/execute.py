@@ -118,8 +118,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         raise
     path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
-    identity = str(attempt.options.identity or "")
-    return replace(completed, report=str(path or ""), inventory=cluster.inventory_path, identity=identity)
+    return replace(completed, report=str(path or ""))
 
 
 async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> CompletedRun:
@@ -135,6 +134,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
         clock=cluster.clock,
         journal=journal,
         reporter=cluster.reporter,
+        render=cluster.render,
         plan_source=BytesSource(stored.text),
         open_source=sources.open,
         confirm_pause=lambda pause: _confirm_pause(cluster, pause, answers),
@@ -319,7 +319,7 @@ async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: 
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
         total_s = cluster.clock.monotonic() - cluster.started_s
-        return CompletedRun(loaded.plan, RunResult(), total_s, inventory=cluster.inventory_path)
+        return CompletedRun(loaded.plan, RunResult(), total_s)
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
     # workers than the plan, or a harsher restart policy.
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):

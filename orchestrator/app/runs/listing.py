@@ -51,7 +51,6 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         events,
         state.undone_by,
         unreachable=tuple(sorted(cluster.connections.failures)),
-        inventory=cluster.inventory_path,
         shows_history=bool(session.verbose),
     )
 
@@ -69,7 +68,7 @@ async def list_runs(limit: int | None, session: Session) -> RunList:
     cluster = await session.cluster()
     history, down = await read_history(cluster, limit), await down_in_cluster(cluster)
     unreachable, now_s = tuple(sorted(cluster.connections.failures)), cluster.clock.time()
-    return RunList(cluster.inventory.cluster, history, unreachable, down, now_s, cluster.inventory_path, bool(limit))
+    return RunList(cluster.inventory.cluster, history, unreachable, down, now_s, bool(limit))
 
 
 async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:

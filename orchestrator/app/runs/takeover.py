@@ -73,7 +73,7 @@ async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over
         with suppress(OrchestratorError):
             open_plan = await (await require_run(cluster, run)).read_likely_plan(cluster)
             if open_plan.kind.reverts_a_run:  # resuming an undo would restore nothing
-                next_step = suggest_retry("--take-over", run)
+                next_step = suggest_retry(take_over=run)
         advice = f"if that run cannot finish, add --take-over {run}"
         raise LockedError(with_advice(error.message, advice), next_step) from None
 

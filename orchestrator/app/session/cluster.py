@@ -24,7 +24,7 @@ from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import KnownFacts, Observation, observe, raise_if_unreachable
 from orchestrator.engine.stop import StopState
-from orchestrator.errors import RefusedError
+from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
 _LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
@@ -68,6 +68,7 @@ class Cluster:
     started_s: float = 0.0
     was_unclaimed: bool = False
     inventory_path: str = ""
+    render: Render = render_nothing
     _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
@@ -163,6 +164,7 @@ async def open_cluster(
     workers_later: bool = False,
     late: Collection[str] = (),
     inventory_path: str = "",
+    render: Render = render_nothing,
 ) -> AsyncIterator[Cluster]:
     """Connect to all masters and workers concurrently, and yield the cluster.
 
@@ -210,4 +212,5 @@ async def open_cluster(
                 log_in=pool.open,
                 started_s=started_s,
                 inventory_path=inventory_path,
+                render=render,
             )

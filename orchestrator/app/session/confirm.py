@@ -19,9 +19,9 @@ from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import NextStep, NotConfirmedError, suggest_retry
 
 
-def preview_plan(session: Session, plan: Plan, next_command: str = "") -> PlanPreview:
+def preview_plan(session: Session, plan: Plan, next_step: NextStep | None = None) -> PlanPreview:
     """Return the plan with as much detail as the operator has asked for."""
-    return PlanPreview(plan, next_command=next_command, verbose=session.verbose, shows_steps=session.shows_steps)
+    return PlanPreview(plan, next_step=next_step, verbose=session.verbose, shows_steps=session.shows_steps)
 
 
 async def confirm_plan(
@@ -33,7 +33,7 @@ async def confirm_plan(
     """
     with session.reporter.suspended():
         preview = replace(preview_plan(session, plan), rows=cost_rows, lists_objects=True)
-        print_plan(stderr_console(), replace(preview, saving_command=session.shell_line(saving) if saving else ""))
+        print_plan(stderr_console(), replace(preview, saving_step=saving, render=session.render))
         await confirm_name(plan.inventory.cluster, session.confirm, saving)
 
 
@@ -49,7 +49,7 @@ async def confirm_name(name: str, confirm: str | None, saving: NextStep | None =
             f"not confirmed: no terminal to ask on; to accept the loss, add --confirm {name}", saving
         )
     if confirm is None:
-        raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry("--confirm", name))
+        raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry(confirm=name))
     refuse_wrong_name(name, confirm)
 
 
@@ -66,5 +66,5 @@ async def confirm_destroyed(session: Session, left_out: Sequence[Host]) -> None:
         if typed_name != name:
             raise NotConfirmedError(
                 f"not confirmed: {name} is left out, but its old disk may still exist",
-                suggest_retry("--destroyed", name),
+                suggest_retry(destroyed=[name]),
             )

@@ -27,7 +27,7 @@ class ReadableSnapshot:
         origin: The snapshot's location on a master, if it came from one.
         metadata: The content of the backup's `.json` file, or empty if there is none.
         replay: How the file was made from the snapshot at ``address`` and the WAL, if it was.
-        point_options: The command-line options that select the same moment again, if the file is of a chosen moment.
+        point: The value of `--at` that selects the same moment again, if the file is of a chosen moment.
         spool: The spool that has the file, if it is a copy.
         facts: What was read back from a replayed file.
     """
@@ -37,7 +37,7 @@ class ReadableSnapshot:
     origin: HostLocation | None = None
     metadata: bytes = b""
     replay: ReplayFacts | None = None
-    point_options: tuple[str, ...] = ()
+    point: str = ""
     spool: Spool | None = None
     facts: SnapshotFacts | None = None
 
@@ -53,7 +53,7 @@ def errors_with_original_name(snapshot: ReadableSnapshot) -> Iterator[None]:
             error.message = error.message.replace(copy, snapshot.address)
             if step:
                 error.next_step = replace(
-                    step, words=tuple(word.replace(copy, snapshot.address) for word in step.words)
+                    step, arguments=tuple(word.replace(copy, snapshot.address) for word in step.arguments)
                 )
         raise
 

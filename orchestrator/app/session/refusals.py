@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.text import join_names
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import LockedError, RefusedError, suggest_command
+from orchestrator.errors import Change, LockedError, RefusedError, suggest_command, suggest_variant
 
 
 def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
@@ -30,11 +30,13 @@ def refuse_ambiguous_etcd(observation: Observation) -> None:
     refuse_blocked(fault for fault in faults if fault.name in ("etcd-ambiguous", "static-pod-path"))
 
 
-def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
+def refuse_blocked(
+    findings: Iterable[Finding], restore: Mapping[str, Change] | None = None, overrides: Iterable[str] = ()
+) -> None:
     """Raise RefusedError if any finding is a blocker.
 
-    For a restore, the error may suggest a `check` or `plan` command. ``options`` are the command-line arguments that
-    select the snapshot and the hosts. ``plan_options`` are further arguments that only `plan` accepts.
+    For a restore, the error may suggest a `check` or `plan` command. ``restore`` and ``overrides`` are what it
+    needs besides the typed options.
     """
     if blocking := blockers(tuple(findings)):
         first = blocking[0]
@@ -42,8 +44,8 @@ def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), pla
         more = f" (and {len(blocking) - 1} more)" if len(blocking) > 1 else ""
         remedy = f"; {first.remedy}" if first.remedy else ""
         # `check` removes no blocker. It only lists the others, and only those of a restore.
-        next_step = suggest_command("check", *options) if options and more else None
+        next_step = suggest_variant("check", **restore) if restore and more else None
         # The operator may really intend to restore a healthy cluster, so suggest the override.
-        if options and [finding.name for finding in blocking] == ["quorum-healthy"]:
-            next_step = suggest_command("plan", *options, *plan_options, "--override", "quorum-healthy")
+        if restore and [finding.name for finding in blocking] == ["quorum-healthy"]:
+            next_step = suggest_variant("plan", **restore).with_options(override=[*overrides, "quorum-healthy"])
         raise RefusedError(f"{first.name}: {host_prefix}{first.what}{remedy}{more}", next_step)

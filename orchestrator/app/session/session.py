@@ -16,7 +16,7 @@ from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.app.session.cluster import Cluster, open_cluster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.text import printable
-from orchestrator.errors import NextStep, NotConfirmedError
+from orchestrator.errors import NotConfirmedError, Render, render_nothing
 from orchestrator.formats import DEFAULT_INVENTORY
 from orchestrator.ports import Reporter
 
@@ -56,6 +56,7 @@ class Session:
     reporter: Reporter = field(default_factory=QuietReporter)
     cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
     connected: Cluster | None = None
+    render: Render = render_nothing
 
     @classmethod
     def for_files(cls, inventory_path: Path | None, *, quiet: bool, host_timeout: str = "") -> Session:
@@ -99,6 +100,7 @@ class Session:
                     workers_later=self.workers_later,
                     late=self.late or (),
                     inventory_path=str(self.inventory_path or ""),
+                    render=self.render,
                 )
             )
         return self.connected
@@ -110,11 +112,6 @@ class Session:
     def suggested_inventory(self) -> Path | None:
         """The inventory for suggested commands: the named one, or the default if it has been used."""
         return self.inventory_path or (Path(DEFAULT_INVENTORY) if self.connected and not self.declared else None)
-
-    def shell_line(self, step: NextStep) -> str:
-        """Return a suggested command as the operator should type it. Empty if it is this very command."""
-        inventory, typed = str(self.suggested_inventory or ""), sys.argv[1:]
-        return "" if step.repeats(inventory, typed) else step.to_shell(inventory, typed)
 
     def warn(self, text: str) -> None:
         """Print a warning that `--quiet` does not hide."""

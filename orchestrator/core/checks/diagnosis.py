@@ -17,7 +17,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.finding import Finding, Severity, warn
 from orchestrator.core.text import agree, format_duration, format_utc, join_names, shell_line
-from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
+from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
 
 _MAX_CAUSES = 3
@@ -42,7 +42,7 @@ class Selection:
 
     snapshot: str = ""
     overrides: frozenset[str] = frozenset()
-    options: tuple[str, ...] = ()
+    has_identity: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,7 @@ def _diagnose(case: _Case) -> Diagnosis:
         return Diagnosis(sentence, command, tuple(expired))
     if split := case.named("split-cluster"):
         sentence = "The masters are not one cluster. Save the data of each, and restore the right one on all."
-        save = Diagnosis(sentence, suggest_command("backup", "--all-masters", "--to", "."))
+        save = Diagnosis(sentence, suggest_command("backup", all_masters=True, to="."))
         return replace(_plan_named(case, sentence) or save, causes=split)
     if serving := serving_masters(masters):
         loss = find_data_loss(serving, case.clues)
@@ -135,13 +135,13 @@ def _repair(case: _Case, causes: Mapping[str, Cause], host: str, verdict: str) -
 def _restore(case: _Case, sentence: str, command: str, snapshot: str, at: str = "", *overrides: str) -> Diagnosis:
     """Suggest `plan` or `restore`, unless a blocker would refuse it."""
     names = sorted({*case.selection.overrides, *overrides})
-    options = ["--snapshot", snapshot, *(("--at", at) if at else ()), *case.selection.options]
+    options = ["--snapshot", snapshot, *(("--at", at) if at else ())]
     options += [word for name in names for word in ("--override", name)]
-    if snapshot.endswith(".age") and "--identity" not in options:
+    if snapshot.endswith(".age") and not case.selection.has_identity:
         sentence += " The backup is encrypted: add --identity FILE."
     if any(finding.severity is Severity.BLOCK and finding.name not in names for finding in case.findings):
         return Diagnosis(f"{sentence} Resolve the blockers first, then run `{shell_line((command, *options))}`.", None)
-    step = suggest_command("plan", *options) if command == "plan" else suggest_command("restore", *options)
+    step = suggest_variant(command, snapshot=snapshot, at=at, override=names)
     return Diagnosis(sentence, step)
 
 
@@ -190,7 +190,7 @@ def _replace_data(case: _Case, state: str, condition: str) -> Diagnosis:
     advice = "No backup was found here or on the masters: if you have one, name it with --snapshot."
     if intact or any(found.has_whole_wal or found.has_kept_data for found in symptoms):
         sentence = f"{state} {condition} salvage their data and restore it."
-        return Diagnosis(f"{sentence} {advice}", suggest_command("salvage", "--to", "salvaged.db"))
+        return Diagnosis(f"{sentence} {advice}", suggest_command("salvage", to="salvaged.db"))
     return Diagnosis(f"{state} No master has a usable database or a complete WAL. {advice}", None)
 
 
@@ -205,14 +205,14 @@ def _diagnose_loss(case: _Case, loss: DataLoss) -> Diagnosis:
         sentence = f"{state} No restore is needed: {finding.remedy}."
         diagnosis = Diagnosis(sentence, case.run_on(finding.host, "lsblk -f"))
     elif loss.moved_to:  # unlike a backup or the database alone, this keeps the writes that only the old WAL has
-        salvage = suggest_command("salvage", "--from", loss.moved_to, "--to", "salvaged.db")
+        salvage = suggest_command("salvage", from_=loss.moved_to, to="salvaged.db")
         diagnosis = Diagnosis(f"{state} Salvage that data, and restore it.", salvage)
     elif snapshot := case.selection.snapshot or loss.snapshot:
         advice = "Restore a backup up to the moment before." if loss.at else "Restore a backup."
         diagnosis = _restore(case, f"{state} {advice}", "restore", snapshot, loss.at, "quorum-healthy", "other-cluster")
     else:
         advice = f"No earlier backup was found here or on the masters: name one, for `restore --at {loss.at}`."
-        diagnosis = Diagnosis(f"{state} {advice}", suggest_command("changes", "--deleted"))
+        diagnosis = Diagnosis(f"{state} {advice}", suggest_command("changes", deleted=True))
     return replace(diagnosis, causes=(finding,))
 
 
@@ -221,7 +221,7 @@ def _diagnose_data(case: _Case) -> Diagnosis | None:
     differing = tuple(finding for finding in case.named("data-differs") if finding.checked)
     if differing and (divergent := differing[0].host):
         sentence = f"No restore is needed: only {divergent} holds different data, and can copy the others'."
-        return Diagnosis(sentence, suggest_command("join", divergent, "--override", "member-healthy"), differing)
+        return Diagnosis(sentence, suggest_command("join", divergent, override=["member-healthy"]), differing)
     if differing:
         sentence = "The members hold different data, and no majority agrees: restore a backup."
         if snapshot := case.selection.snapshot or _newest_backup(case)[0]:
@@ -237,7 +237,7 @@ def _diagnose_data(case: _Case) -> Diagnosis | None:
             return Diagnosis(sentence, suggest_command("join", down[0]), alarms)
         if case.named("data-differs"):
             sentence = "etcd reports corruption: find the divergent member."
-            return Diagnosis(sentence, suggest_command("check", "--compare-data"), alarms)
+            return Diagnosis(sentence, suggest_command("check", compare_data=True), alarms)
         sentence = "etcd reports corruption, but its members agree: clear the alarm."
         return Diagnosis(sentence, case.run_on(facts.host, etcdctl_command(facts, "alarm", "disarm")), alarms)
     if facts := find_master_with_alarm(case.masters, "NOSPACE"):
@@ -260,7 +260,7 @@ def _diagnose_services(case: _Case) -> Diagnosis:
     """Diagnose a cluster whose data is sound: its members' files, then its members, then its API servers."""
     if detached := tuple(filter(None, (_detached_finding(case, facts) for facts in case.masters.values()))):
         sentence = f"On {detached[0].host}, {detached[0].what}. Take a backup now, and do not restart etcd."
-        return Diagnosis(sentence, suggest_command("backup", "--to", "."), detached)
+        return Diagnosis(sentence, suggest_command("backup", to="."), detached)
     if down := [host for host, facts in case.masters.items() if not facts.member.has_quorum]:
         verdict = f"No restore is needed: the others serve without {join_names(down)}."
         cause = case.etcd.get(down[0])
@@ -281,7 +281,7 @@ def _diagnose_services(case: _Case) -> Diagnosis:
     members = "the member serves" if len(case.masters) == 1 else f"{len(case.masters)} members serve"
     sentence = f"No restore is needed: {members}, and {data}."
     sentence += f" `recover` brings back objects.{_age_remark(case)}"
-    return _plan_named(case, sentence) or Diagnosis(sentence, suggest_command("backup", "--to", "."))
+    return _plan_named(case, sentence) or Diagnosis(sentence, suggest_command("backup", to="."))
 
 
 def _api_manifest_faults(facts: HostFacts) -> tuple[Finding, ...]:

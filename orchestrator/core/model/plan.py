@@ -387,11 +387,6 @@ class Plan(Frozen):
         return plan
 
     @property
-    def replay_options(self) -> list[str]:
-        """The command-line options that, with ``snapshot_path``, select the same snapshot again."""
-        return self.replay.options if self.replay else []
-
-    @property
     def masters(self) -> tuple[str, ...]:
         """The names of the masters that take part in the run."""
         return tuple(host.name for host in self.inventory.masters)

@@ -46,8 +46,3 @@ class ReplayFacts(Frozen):
     ends_in_live_wal: bool = False
     checks: tuple[ReplayCheck, ...] = ()
     is_confirmed: bool = False
-
-    @property
-    def options(self) -> list[str]:
-        """The command-line options that select the same point again."""
-        return ["--at", str(self.revision), *(word for path in self.wal_directories for word in ("--wal", path))]

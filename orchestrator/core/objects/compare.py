@@ -24,8 +24,6 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
-OVERWRITE_ADVICE = "--replace overwrites that"
-
 
 def decide_action(
     key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replace_existing: bool, with_status: bool = False
@@ -77,7 +75,9 @@ def protect_later_change(item: RecoveryItem, target: UndoTarget, live: ApiRespon
         is_changed = is_newer_than_wal(target, live) and not has_same_content(target.latest, live.body)
         change = "changed after the end of the WAL" if is_changed else ""
     if reason := target.later_edit or change:
-        return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{reason}; {OVERWRITE_ADVICE}")
+        return RecoveryItem(
+            item.key, RecoveryAction.CONFLICT, f"{reason}; --replace overwrites that", obstacle="later-change"
+        )
     return item
 
 

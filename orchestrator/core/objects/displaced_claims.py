@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -15,6 +14,7 @@ from typing import Any
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.recovery import VOLUME_CLAIMS, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_external
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -33,9 +33,9 @@ class ClaimUsers:
 
 @dataclass(frozen=True, slots=True)
 class ClaimSteps:
-    """The shell commands that give a namespace's displaced claims their old volumes, and what to do before them."""
+    """The commands that give a namespace's displaced claims their old volumes, and what to do before them."""
 
-    commands: tuple[str, ...]
+    commands: tuple[NextStep, ...]
     preconditions: tuple[str, ...]
 
 
@@ -70,7 +70,10 @@ def plan_displaced_claim(
 
 
 def claim_steps(
-    claims: Sequence[RecoveryItem], users: ClaimUsers, kubectl_options: Sequence[str], recover_options: Sequence[str]
+    claims: Sequence[RecoveryItem],
+    users: ClaimUsers,
+    kubectl_options: Sequence[str],
+    recover_options: Mapping[str, Change],
 ) -> ClaimSteps:
     """Return the steps for displaced claims of one namespace. They delete no volume, and no other claim."""
     namespace, names = claims[0].key.namespace, [claim.key.name for claim in claims]
@@ -92,12 +95,15 @@ def claim_steps(
             stop.append((*patch, "-p", _when_scaled("Retain")))  # or else scaling down deletes all of its claims
             start.append((*patch, "-p", _when_scaled("Delete")))
         stop.append((*scale, "--replicas=0"))
-    commands = (
+    release = (
         *((*kubectl, "patch", f"pv/{name}", "-p", _RETAIN) for name in volumes),
         *stop,
         (*kubectl, "delete", "-n", namespace, *targets),
-        ("orchestrator", "recover", *targets, "-n", namespace, *recover_options),
-        *start,
+    )
+    commands = (
+        *(suggest_external(*words) for words in release),
+        suggest_command("recover", *targets, namespace=namespace, **recover_options),
+        *(suggest_external(*words) for words in start),
     )
     preconditions = [
         f"pause what manages {name}: {owner['kind']} {owner['name']}"
@@ -109,7 +115,7 @@ def claim_steps(
         for pod in users.pods
         if _mounted_claims(pod["spec"]) & {*names} and _workload_of(pod) not in workloads
     ]
-    return ClaimSteps(tuple(map(shlex.join, commands)), tuple(preconditions))
+    return ClaimSteps(commands, tuple(preconditions))
 
 
 def _when_scaled(policy: str) -> str:

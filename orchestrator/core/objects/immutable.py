@@ -18,8 +18,6 @@ from orchestrator.core.objects.sanitize import manifest_for_apply
 Json = Any
 FieldPath = tuple[str | int, ...]
 
-KEEP_ADVICE = "--keep-immutable restores the rest"
-
 
 def rejects_fields(response: ApiResponse) -> bool:
     """Return whether validation rejected a write. An admission policy's denial has the same status, but no field."""
@@ -61,7 +59,8 @@ def plan_partial_replacement(
         action = RecoveryAction.DIFFERS if is_allowed else RecoveryAction.CONFLICT
         return RecoveryItem(item.key, action, f"it differs only in what is immutable: {kept}")
     if not is_allowed:
-        return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"immutable: {kept}; {KEEP_ADVICE}")
+        reason = f"immutable: {kept}; --keep-immutable restores the rest"
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")
     return replace(item.with_remark(f"not restored, because immutable: {kept}"), value=accepted)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any
+from typing import Any, Literal
 
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -69,6 +69,7 @@ class RecoveryItem:
         claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
         volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
             reclaim policy would destroy their data. None for any other object.
+        obstacle: The cause of a conflict, if an option can overcome it.
     """
 
     key: ObjectKey
@@ -84,6 +85,7 @@ class RecoveryItem:
     was_encrypted: bool = False
     claim_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
+    obstacle: Literal["immutable", "later-change"] | None = None
 
     @property
     def is_secret(self) -> bool:

@@ -17,7 +17,7 @@ from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, QUERY_S
 from orchestrator.errors import suggest_command
 
-RESTART_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
+RESTART_OLD_PODS = suggest_command("restart-workers", restart="pods")
 
 
 OldPods = Mapping[str, tuple[str, ...]]

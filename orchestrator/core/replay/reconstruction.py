@@ -110,7 +110,7 @@ def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
         raise RefusedError(
             f"no deletion matches {point} in the members' history; name another point with --at, or a backup with "
             "--snapshot",
-            suggest_command("changes", "--deleted"),
+            suggest_command("changes", deleted=True),
         )
     return Moment(deletions.began[subject] - 1, subject)
 

@@ -80,7 +80,7 @@ def refuse_unlikely_revision(revision: int, last_revision: int, stop_reason: str
         message += f" (the replay ends early: {stop_reason})"
     if len(digits) in (10, 13) and digits.startswith("1"):  # seconds or milliseconds
         hint = f"for the Unix time {format_utc(int(digits[:10]))}, write @{digits[:10]}"
-        raise OutOfReachError(f"{message}; {hint}", suggest_retry("--at", f"@{digits[:10]}"))
+        raise OutOfReachError(f"{message}; {hint}", suggest_retry(at=f"@{digits[:10]}"))
     clock = re.fullmatch(r"([01]?[0-9]|2[0-3])([0-5][0-9])([0-5][0-9])?", digits)
     example = ":".join(filter(None, clock.groups())) if clock else "'2030-01-31 14:02'"
     raise OutOfReachError(f"{message}; if you meant a time, write it like {example}", suggest_command("changes"))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import difflib
 import json
-import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -19,6 +18,7 @@ from orchestrator.core.replay.clocks import MAX_PAUSE_S
 from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.report.changes import ActionChange, ActionEntry
 from orchestrator.core.text import format_utc, pluralize
+from orchestrator.errors import Render, render_nothing, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -35,13 +35,12 @@ class ActionFormat:
     """How to describe actions.
 
     Attributes:
-        options: Those with which `recover` finds the same cluster, WAL and keys.
         write_yaml: If given, each change has a diff of the whole object.
         is_brief: Whether to describe only the first changes of a long action.
     """
 
     reader: ObjectReader
-    options: Sequence[str] = ()
+    render: Render = render_nothing
     show_secrets: bool = False
     write_yaml: Callable[[Any], str] | None = None
     is_brief: bool = False
@@ -50,7 +49,7 @@ class ActionFormat:
         first, last = action.span
         time_s = first.author.time_s or first.write.time_s
         until_s = first.author.time_s or first.write.until_s
-        undo = ("orchestrator", "recover", *self.options, "--undo", f"{first.revision}-{last.revision}")
+        undo = suggest_command("recover", undo=f"{first.revision}-{last.revision}")
         own = set(map(id, action.edits))
         described = listed[:_MAX_CHANGES] if self.is_brief else listed
         return ActionEntry(
@@ -63,7 +62,7 @@ class ActionFormat:
             omitted=len(listed) - len(described),
             other_changes=len(own - set(map(id, listed))),
             followed=action.followed,
-            undo=shlex.join(undo) if action.edits and first.revision else "",
+            undo=self.render(undo) if action.edits and first.revision else "",
         )
 
     def _change(self, edit: Edit, action: Action, *, is_own: bool) -> ActionChange:

@@ -28,9 +28,9 @@ from orchestrator.core.report.backup_documents import (
     WalPosition,
 )
 from orchestrator.core.report.findings import restore_warnings
-from orchestrator.core.report.output import Lines, Result, Summary
+from orchestrator.core.report.output import Lines, Result, Suggesting, Summary
 from orchestrator.core.text import format_size, format_utc, pluralize, printable
-from orchestrator.errors import OrchestratorError, UnprovenError, suggest_command
+from orchestrator.errors import NextStep, OrchestratorError, UnprovenError, suggest_command
 
 
 @dataclass(frozen=True)
@@ -70,7 +70,9 @@ class BackupResult(Summary):
         if self.comparison and not self.comparison.is_proven:
             text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
             # For masters of different clusters, `check` suggests this very backup.
-            return UnprovenError(text, None if self.comparison.is_split else suggest_command("check", "--compare-data"))
+            return UnprovenError(
+                text, None if self.comparison.is_split else suggest_command("check", compare_data=True)
+            )
         if self.secrets and self.secrets.failed:
             text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
             return UnprovenError(text, suggest_command("check"))
@@ -133,7 +135,7 @@ class BackupResult(Summary):
 
 
 @dataclass(frozen=True)
-class SalvageResult(Summary):
+class SalvageResult(Summary, Suggesting):
     """A snapshot that was made from the masters' data.
 
     Attributes:
@@ -153,7 +155,7 @@ class SalvageResult(Summary):
     loss: SalvageLoss
     replay: ReplayFacts | None = None
     unused: Mapping[str, str] = field(default_factory=dict)
-    next_command: str = ""
+    next_step: NextStep | None = None
 
     def lines(self) -> Lines:
         failed, saved = self.failed, self.metadata.snapshot
@@ -175,7 +177,9 @@ class SalvageResult(Summary):
             (host, f"not read, and it may have newer writes: {reason}") for host, reason in self.unreachable.items()
         ]
         lines.append(("lost", self.loss.description))
-        return (*((label, printable(text)) for label, text in lines), ("next", self.next_command))
+        if self.next_step:
+            lines.append(("next", self.render(self.next_step)))
+        return tuple((label, printable(text)) for label, text in lines)
 
     def document(self) -> SalvageDocument:
         positions = tuple(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -16,6 +15,7 @@ from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.report.output import Lines, Result
 from orchestrator.core.text import format_utc, pluralize, printable
+from orchestrator.errors import Render, suggest_command
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey
 
@@ -115,10 +115,10 @@ def changes_document(
     log: InferredLog,
     sources: Sequence[str],
     notes: Sequence[str],
-    options: Sequence[str],
+    render: Render,
     beginning: InferredLog | None = None,
 ) -> ChangesDocument:
-    """Build the document. ``options`` are those that `recover` needs to find the same cluster and WAL.
+    """Build the document.
 
     If ``log`` has only the recent writes, ``beginning`` has the WAL's first.
     """
@@ -130,7 +130,7 @@ def changes_document(
             verb=change.verb,
             **change.key._asdict(),
             objects=len(change.contents),
-            undo=_undo_command(change, options),
+            undo=_undo_command(change, render),
         )
         for change in changes
     )
@@ -149,17 +149,18 @@ def _utc(time_s: float | None) -> str | None:
     return None if time_s is None else format_utc(time_s)
 
 
-def _undo_command(change: ObjectChange, options: Sequence[str]) -> str:
+def _undo_command(change: ObjectChange, render: Render) -> str:
     """Return the command that undoes a deletion; empty for other changes, and if no point can name the deletion."""
     if not change.verb.is_deletion or change.key.resource in NOT_SERVED or not (change.is_latest or change.revision):
         return ""
     key, resource = change.key, kubectl_resource(change.key)
     if key.resource == NAMESPACES:
-        resource, objects = "namespace", ["-n", key.name]
+        resource = "namespace"
+        undo = suggest_command("recover", namespace=key.name)
     else:
-        objects = [f"{resource}/{key.name}", *(("-n", key.namespace) if key.namespace else ())]
+        undo = suggest_command("recover", f"{resource}/{key.name}", namespace=key.namespace)
     point = BeforeDeletion(resource, key.name) if change.is_latest else change.revision - 1
-    return shlex.join(("orchestrator", "recover", *options, *objects, "--at", str(point)))
+    return render(undo.with_options(at=str(point)))
 
 
 def change_rows(document: ChangesDocument) -> list[tuple[str, ...]]:

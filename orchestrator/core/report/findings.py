@@ -8,20 +8,20 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.documents import CheckDocument
-from orchestrator.core.report.output import Result
+from orchestrator.core.report.output import Suggesting
 from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import NextStep, OrchestratorError
 
 CLUSTER_LABEL = "cluster"
 """The label that replaces the host names if a finding is about the whole cluster."""
 
 
 @dataclass(frozen=True)
-class CheckResult(Result):
+class CheckResult(Suggesting):
     findings: Sequence[Finding]
     hosts: Sequence[str] = ()
     diagnosis: str = ""
-    next_command: str = ""
+    next_step: NextStep | None = None
     error: OrchestratorError | None = None
 
     def document(self) -> CheckDocument:
@@ -30,7 +30,7 @@ class CheckResult(Result):
             hosts=tuple(self.hosts),
             findings=tuple(self.findings),
             diagnosis=self.diagnosis,
-            next=self.next_command,
+            next=self.render(self.next_step) if self.next_step else "",
         )
 
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.documents import InitDocument
-from orchestrator.core.report.output import Lines, Summary
+from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import join_names
 from orchestrator.errors import suggest_command
 
 
 @dataclass(frozen=True)
-class InitResult(Summary):
+class InitResult(Summary, Suggesting):
     """A new inventory.
 
     Attributes:
@@ -27,7 +27,7 @@ class InitResult(Summary):
     unknown: Sequence[str]
 
     def lines(self) -> Lines:
-        return (*self._facts(), ("next", suggest_command("check").to_shell(self.path)))
+        return (*self._facts(), ("next", self.render(suggest_command("check", inventory=self.path))))
 
     def _facts(self) -> Iterator[tuple[str, str]]:
         draft = self.draft

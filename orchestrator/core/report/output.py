@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import OrchestratorError, Render, render_nothing
 from orchestrator.frozen import Document
 
 Lines = tuple[tuple[str, str], ...]
@@ -21,6 +21,13 @@ class Result(ABC):
     def error(self) -> OrchestratorError | None:
         """The error with which the command ends after it has printed this result."""
         return None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Suggesting(Result):
+    """A result that has suggestions. `cli` sets ``render`` when it shows the result."""
+
+    render: Render = render_nothing
 
 
 class Summary(Result):

@@ -20,7 +20,7 @@ from orchestrator.core.report.documents import (
     PlanDocument,
 )
 from orchestrator.core.report.losses import describe_losses
-from orchestrator.core.report.output import Lines, Result
+from orchestrator.core.report.output import Lines, Suggesting
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.timeline import to_unix_time
@@ -32,6 +32,7 @@ from orchestrator.core.text import (
     printable,
     shell_line,
 )
+from orchestrator.errors import NextStep
 
 BACKUP_SCOPE_NOTE = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
@@ -325,13 +326,13 @@ def plan_headline(plan: Plan) -> str:
 
 
 @dataclass(frozen=True)
-class PlanPreview(Result):
+class PlanPreview(Suggesting):
     """A plan that is shown but not executed.
 
     Attributes:
         rows: The changes since the snapshot, by resource and namespace. They are not saved with the plan.
-        next_command: The command that executes the plan.
-        saving_command: The same restore with `--at end`, if that is recommended.
+        next_step: The command that executes the plan.
+        saving_step: The same restore with `--at end`, if that is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
         lists_objects: Whether the text names every object of ``rows`` instead of a summary.
@@ -339,11 +340,11 @@ class PlanPreview(Result):
 
     plan: Plan
     rows: Sequence[ResourceCost] = ()
-    next_command: str = ""
+    next_step: NextStep | None = None
     verbose: int = 0
     shows_steps: bool = False
     lists_objects: bool = False
-    saving_command: str = ""
+    saving_step: NextStep | None = None
 
     def document(self) -> PlanDocument:
         plan = self.plan

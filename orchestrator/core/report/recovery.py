@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Literal
 
@@ -15,9 +15,9 @@ from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.displaced_claims import ClaimSteps
 from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.report.output import Lines, Summary
+from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import pluralize, truncate_list
-from orchestrator.errors import NextStep, OrchestratorError, suggest_external
+from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -136,14 +136,16 @@ def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str,
             yield "", f"{resource}: {', '.join(paths)}"
 
 
-def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield suggestions for what else to recover, each as a description and the command-line arguments for it."""
+def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, NextStep]]:
+    """Yield suggestions for what else to recover, each as a description and a command."""
     if recovery.missing_dependencies:
-        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
+        missing = (f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
+        yield "what is missing", suggest_command("recover", *missing)
     for resource in recovery.unselected_resources:
-        yield f"the objects of {resource}", (resource,)
+        yield f"the objects of {resource}", suggest_command("recover", resource)
     if recovery.items and not recovery.is_undo and all(item.key.resource == NAMESPACES for item in recovery.items):
-        yield "what is in the namespace", tuple(word for item in recovery.items for word in ("-n", item.key.name))
+        names = [item.key.name for item in recovery.items]
+        yield "what is in the namespace", suggest_command("recover", namespace=names)
 
 
 def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
@@ -213,11 +215,11 @@ def recovery_json(
 
 
 @dataclass(frozen=True)
-class RecoveryResult(Summary):
+class RecoveryResult(Summary, Suggesting):
     """A recovery. ``outcome`` is None for a plan, and if there was nothing to write.
 
     Attributes:
-        options: The options with which a follow-up `recover` finds the same cluster, snapshot and moment.
+        options: The options with which a follow-up `recover` finds the same snapshot and moment.
         created: The objects that an undone action created. They are left to the operator.
         kubectl_options: The options with which kubectl reaches the same cluster.
     """
@@ -227,7 +229,7 @@ class RecoveryResult(Summary):
     plan: RecoveryPlan
     outcome: RecoveryOutcome | None = None
     replay: ReplayFacts | None = None
-    options: tuple[str, ...] = ()
+    options: Mapping[str, Change] = field(default_factory=dict)
     created: tuple[ObjectKey, ...] = ()
     kubectl_options: tuple[str, ...] = ()
     claim_steps: tuple[ClaimSteps, ...] = ()
@@ -245,16 +247,13 @@ class RecoveryResult(Summary):
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
-        return {
-            subject: suggest_external("orchestrator", "recover", *what, *self.options)
-            for subject, what in further_recoveries(self.plan)
-        }
+        return {subject: step.with_options(**self.options) for subject, step in further_recoveries(self.plan)}
 
     def lines(self) -> Lines:
         hints = [
             row
             for subject, step in self.follow_ups().items()
-            for row in (("then", f"recover {subject}:"), ("", step.to_shell("")))
+            for row in (("then", f"recover {subject}:"), ("", self.render(step)))
         ]
         created = []
         if self.created:
@@ -270,7 +269,7 @@ class RecoveryResult(Summary):
         for steps in self.claim_steps:
             yield "old data", f"to get it back, run these on {self.cluster} in order, and stop if one fails:"
             yield from (("first", text) for text in steps.preconditions)
-            yield from (("", command) for command in steps.commands)
+            yield from (("", self.render(step)) for step in steps.commands)
             yield "", "what was written since stays on the new volumes, which become Released"
 
     def document(self) -> RecoveryDocument:
@@ -278,7 +277,7 @@ class RecoveryResult(Summary):
         added = {
             "replay": self.replay,
             "delete_commands": self.delete_commands(),
-            "claim_commands": tuple(command for steps in self.claim_steps for command in steps.commands),
+            "claim_commands": tuple(self.render(step) for steps in self.claim_steps for step in steps.commands),
             "claim_preconditions": tuple(text for steps in self.claim_steps for text in steps.preconditions),
         }
         return document.model_copy(update=added)

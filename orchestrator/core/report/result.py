@@ -18,7 +18,7 @@ from orchestrator.core.report.documents import (
     down_json,
 )
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
-from orchestrator.core.report.output import Lines, Summary
+from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.report.plan import (
     describe_masters,
     describe_old_data,
@@ -27,14 +27,14 @@ from orchestrator.core.report.plan import (
     reboots_workers,
     restarted_workers,
 )
-from orchestrator.core.runs.late import without_options
+from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import format_duration, join_names, printable, truncate_list
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
 @dataclass(frozen=True)
-class CompletedRun(Summary):
+class CompletedRun(Summary, Suggesting):
     """A run that has reached the end of its plan.
 
     Attributes:
@@ -44,8 +44,6 @@ class CompletedRun(Summary):
         error: Set if workers did not become Ready, if the API servers failed their check, or if pods still have
             watches from before the restore.
         report: The path of the HTML report.
-        inventory: The inventory's path, for the suggested next command.
-        identity: The path of the key that decrypts backups, for the same command.
     """
 
     plan: Plan
@@ -55,8 +53,6 @@ class CompletedRun(Summary):
     served: ApiCheckResult | None = None
     error: OrchestratorError | None = None
     report: str = ""
-    inventory: str = ""
-    identity: str = ""
 
     def lines(self) -> Lines:
         plan, result, total_s, served = self.plan, self.result, self.total_s, self.served
@@ -89,7 +85,7 @@ class CompletedRun(Summary):
             lines.append(("left out", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("report", self.report)] if self.report else []
-        lines.append(("next", next_command(plan, result, served, self.identity).to_shell(self.inventory)))
+        lines.append(("next", self.render(next_command(plan, result, served))))
         return tuple((label, printable(text)) for label, text in lines)
 
     def document(self) -> ResultDocument:
@@ -161,7 +157,7 @@ def _describe_left_out(plan: Plan) -> str:
     return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`"
 
 
-def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = None, identity: str = "") -> NextStep:
+def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = None) -> NextStep:
     """Return the command to suggest after a run.
 
     This is never `finish`, which deletes the old data: the operator should inspect the cluster first.
@@ -177,26 +173,21 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
     if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
     if plan.kind is PlanKind.PUT_BACK:
-        return _next_after_put_back(plan, identity)
+        return _next_after_put_back(plan)
     if plan.kind is PlanKind.ABORT and any(
         step.name == StepName.COMMIT_OLD_FILES for phase in plan.phases for step in phase.steps
     ):
         return suggest_command("check")
     if plan.kind is PlanKind.ABORT and plan.snapshot_path:  # the cluster had no quorum before the restore
-        manual = ("--strategy", "manual") if plan.inventory.left_out else ()
-        gone = (word for member in plan.inventory.gone for word in ("--gone", member))
-        return suggest_command(
-            "plan", "--snapshot", plan.snapshot_path, *plan.replay_options, *without_options(plan), *gone, *manual
-        )
+        return suggest_command("plan", **restore_choices(plan))
     if _lacks_quorum(plan):
-        without_flags = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
-        return suggest_command("check", *without_flags)
+        return suggest_command("check", without=absent_hosts(plan))
     if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
         return suggest_command("join", plan.inventory.left_out[0].name)
     return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
 
 
-def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
+def _next_after_put_back(plan: Plan) -> NextStep:
     """Return the command to suggest once `put-back` has written the archived files to the masters.
 
     If the other masters have a quorum, the command is `join`. Otherwise it restores the backup that is stored next to
@@ -206,11 +197,7 @@ def _next_after_put_back(plan: Plan, identity: str) -> NextStep:
     alive = [master.host for master in plan.facts if master.cluster_id and master.host not in written]
     if 2 * len(alive) > len(plan.masters):
         return suggest_command("join", written[0])
-    identity_flags = ("--identity", identity) if identity else ()
-    without_flags = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
-    return suggest_command(
-        "restore", "--snapshot", archive_directory(plan.snapshot_path), *identity_flags, *without_flags
-    )
+    return suggest_command("restore", snapshot=archive_directory(plan.snapshot_path), without=absent_hosts(plan))
 
 
 def _lacks_quorum(plan: Plan) -> bool:

@@ -12,7 +12,7 @@ from typing import Literal
 
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import step_phase
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, cost_warnings
 from orchestrator.core.report.documents import ResultDocument
@@ -154,7 +154,7 @@ def make_report(
         summary=summary,
         identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),
         lost=describe_losses(plan),
-        overrides=plan.overrides,
+        overrides=() if plan.kind is PlanKind.ABORT else plan.overrides,  # an abort only remembers its restore's
         warnings=_warnings(plan),
         hosts=tuple(host.name for host in (*plan.inventory.hosts_to_stop, *plan.inventory.workers)),
         phases=tuple(phase.name.value for phase in plan.phases),

@@ -15,7 +15,7 @@ from orchestrator.core.report.documents import (
     SuggestedCommand,
     down_json,
 )
-from orchestrator.core.report.output import Result
+from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan import phase_heading
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
@@ -32,7 +32,7 @@ from orchestrator.errors import NextStep, suggest_command
 class OperatorChoice:
     """A command that the operator can run next, and what it does."""
 
-    command: NextStep
+    step: NextStep
     meaning: str
 
 
@@ -87,7 +87,7 @@ def summarize_status(
     sentence = "; ".join(part for part in parts if part)
     if holder:
         return StatusSummary(
-            sentence, (OperatorChoice(suggest_command("status", "--watch"), "follows the run's progress"),), down=down
+            sentence, (OperatorChoice(suggest_command("status", watch=True), "follows the run's progress"),), down=down
         )
     return StatusSummary(sentence, _choices(plan, records, phase.name), down=down)
 
@@ -140,7 +140,7 @@ def _describe_old_data(plan: Plan, name: PhaseName) -> str:
 
 def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[OperatorChoice, ...]:
     resume = OperatorChoice(suggest_command("resume", plan.run), "continues from here")
-    exit_command = way_out_command(plan, name)
+    way_out = way_out_command(plan, name)
     is_stopped = any(
         step_phase(record.step) is PhaseName.STOP for host_records in records.values() for record in host_records
     )
@@ -153,10 +153,10 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
         "unlock": "gives up, and frees the masters",
     }
-    choice = OperatorChoice(exit_command, meanings[exit_command.words[0]])
+    choice = OperatorChoice(way_out, meanings[way_out.command])
     if plan.can_run:
         return resume, choice
-    if exit_command.words[0] == "rollback":
+    if way_out.command == "rollback":
         return OperatorChoice(
             take_over_command(plan, name), "completes the restore in a new run: this one cannot be resumed"
         ), choice
@@ -199,13 +199,12 @@ def event_line(event: Mapping[str, Any]) -> str:
 
 
 @dataclass(frozen=True)
-class RunStatus(Result):
+class RunStatus(Suggesting):
     """The status of one run.
 
     Attributes:
         history: The events in this laptop's journal. The text has them only with ``shows_history``.
         undone_by: The run that has undone this one.
-        inventory: The inventory's path, for the suggested commands.
     """
 
     plan: Plan
@@ -215,7 +214,6 @@ class RunStatus(Result):
     history: Sequence[Mapping[str, Any]] = ()
     undone_by: str = ""
     unreachable: Sequence[str] = ()
-    inventory: str = ""
     shows_history: bool = False
 
     def document(self) -> StatusDocument:
@@ -227,7 +225,7 @@ class RunStatus(Result):
             is_open=summary.is_open,
             sentence=summary.sentence,
             ways=tuple(
-                SuggestedCommand(command=choice.command.words[0], meaning=choice.meaning) for choice in summary.choices
+                SuggestedCommand(command=choice.step.command, meaning=choice.meaning) for choice in summary.choices
             ),
             undone_by=self.undone_by,
             silent=tuple(self.unreachable),

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.documents import RunEntry, RunsDocument, down_json
-from orchestrator.core.report.output import Result
+from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan import describe_old_data
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_duration
-from orchestrator.errors import suggest_command
+from orchestrator.errors import Render, suggest_command
 
 HEADINGS = ("run", "kind", "when", "outcome")
 """The header row of the table of runs."""
@@ -39,14 +39,14 @@ def kept_data_heading(run: PastRun) -> str:
     return f"{run.plan.run} can still be {'undone or ' if 'rollback' in run.commands else ''}cleaned up"
 
 
-def kept_data_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
+def kept_data_lines(run: PastRun, render: Render) -> tuple[tuple[str, str], ...]:
     """Return labelled lines that say where a run keeps the old etcd data, and which commands still apply to the run.
 
-    `rollback` undoes the run, and `finish` deletes the old data. ``inventory`` is the path to use in these commands.
+    `rollback` undoes the run, and `finish` deletes the old data.
     """
     if not run.commands:
         return ()
-    commands = ((command, suggest_command(command, run.plan.run).to_shell(inventory)) for command in run.commands)
+    commands = ((command, render(suggest_command(command, run.plan.run))) for command in run.commands)
     snapshot = (
         (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind is PlanKind.ROLLBACK else ()
     )
@@ -63,11 +63,10 @@ def describe_outcome(run: PastRun) -> str:
 
 
 @dataclass(frozen=True)
-class RunList(Result):
+class RunList(Suggesting):
     """The runs that the masters have recorded, newest first.
 
     Attributes:
-        inventory: The inventory's path, for the suggested commands.
         is_recent: Whether these are only the last runs, which `status` shows because none is open.
     """
 
@@ -76,7 +75,6 @@ class RunList(Result):
     unreachable: Sequence[str] = ()
     down: DownComponents = field(default_factory=dict)
     now_s: float = 0.0
-    inventory: str = ""
     is_recent: bool = False
 
     @property

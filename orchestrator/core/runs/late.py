@@ -131,17 +131,6 @@ def may_continue_without(plan: Plan, late: Collection[str]) -> bool:
     return set(late) <= set(plan.masters) and may_continue_with(plan, set(plan.masters) - set(late))
 
 
-def late_options(late: Collection[str]) -> list[str]:
-    """Return the `--late` options with which `resume` continues without these masters."""
-    return [word for host in sorted(late) for word in ("--late", host)]
-
-
-def without_options(plan: Plan) -> list[str]:
-    """Return the `--without` options that make a command leave out the same hosts as this plan does."""
-    hosts = (*plan.inventory.left_out, *plan.inventory.skipped)
-    return [word for host in hosts for word in ("--without", host.name)]
-
-
 def with_late_advice(
     error: OrchestratorError, plan: Plan, late: Collection[str], *, is_resumed: bool = False
 ) -> OrchestratorError:
@@ -152,8 +141,9 @@ def with_late_advice(
     """
     if not late or not may_continue_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
-    advice = f"with `resume {' '.join(late_options(late))}` the others serve without it for now"
-    next_step = suggest_resume(plan.run, *late_options(late)) if is_resumed else error.next_step
+    options = " ".join(f"--late {host}" for host in sorted(late))
+    advice = f"with `resume {options}` the others serve without it for now"
+    next_step = suggest_resume(plan.run, late=sorted(late)) if is_resumed else error.next_step
     return type(error)(with_advice(error.message, advice), next_step)
 
 

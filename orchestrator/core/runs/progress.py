@@ -19,6 +19,7 @@ from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import MAX_LISTED, one_per_line, truncate_list, with_advice
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE, STAGGER_S
 from orchestrator.errors import (
+    Change,
     HaltedError,
     LockedError,
     NextStep,
@@ -280,11 +281,11 @@ def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resum
         text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
     skipped += [result.step.host for result in failed if is_resumed and result.answer is ProbeAnswer.UNKNOWN]
-    return HaltedError(text, suggest_resume(plan.run, *(word for host in skipped for word in ("--without", host))))
+    return HaltedError(text, suggest_resume(plan.run, without=skipped))
 
 
-def suggest_resume(run: str, *flags: str) -> NextStep:
-    return suggest_command("resume", run, *flags)
+def suggest_resume(run: str, **options: Change) -> NextStep:
+    return suggest_command("resume", run, **options)
 
 
 def _unproven_error(text: str, run: str) -> UnprovenError:

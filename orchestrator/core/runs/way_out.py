@@ -11,7 +11,7 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import without_options
+from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.progress import PriorResult, judge_past
 from orchestrator.core.runs.result import StepResult
@@ -34,16 +34,16 @@ def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -
     names = [planned.name for planned in plan.phases]
     if plan.kind is PlanKind.RESTORE and not plan.undoes:
         if PhaseName.START not in names[: names.index(phase) + 1]:
-            return suggest_command("abort", plan.run, *without_options(plan))
+            return suggest_command("abort", plan.run, without=absent_hosts(plan))
         if plan.had_quorum and not avoid:
-            return suggest_command("rollback", plan.run, *without_options(plan))
+            return suggest_command("rollback", plan.run, without=absent_hosts(plan))
     if plan.kind is PlanKind.RESTORE or (plan.kind.reverts_a_run and PhaseName.START in names):
         return take_over_command(plan, phase, avoid)
-    return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, *without_options(plan))
+    return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, without=absent_hosts(plan))
 
 
-def explain_way_out(command: NextStep) -> str:
-    return _MEANINGS[command.words[0]]
+def explain_way_out(step: NextStep) -> str:
+    return _MEANINGS[step.command]
 
 
 def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
@@ -56,15 +56,16 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     host = next((master for master in masters if master.name not in avoid), masters[0])
     snapshot = f"{host.name}:{host.paths.state}/{plan.undoes if plan.is_undo else plan.run}/snapshot.db"
     is_staged = plan.is_undo or phase not in (PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.RESOLVE)
-    options = ["--snapshot", snapshot if is_staged else plan.snapshot_path, "--take-over", plan.run]
-    options += [*(() if is_staged else plan.replay_options), *without_options(plan)]
-    options += [word for member in plan.inventory.gone for word in ("--gone", member)]
-    options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
+    choices = restore_choices(plan) | {"take_over": plan.run}
+    if is_staged:  # the copy is already rolled forward
+        choices |= {"snapshot": snapshot, "at": None, "wal": None}
+    if plan.kind is PlanKind.ROLLBACK:  # its overrides are not those of a restore
+        del choices["override"]
     # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of
     # masters.
     if plan.kind is PlanKind.RESTORE or plan.inventory.left_out:
-        options += ["--strategy", "manual"]
-    return suggest_command("restore", *options)
+        choices["strategy"] = "manual"
+    return suggest_command("restore", **choices)
 
 
 def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:

@@ -21,11 +21,12 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
 from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult
-from orchestrator.errors import OrchestratorError, RefusedError
+from orchestrator.errors import OrchestratorError, RefusedError, suggest_retry
 from orchestrator.etcd.wal import read_wal_end
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd
 from tests.support import builders, snapshots
+from tests.support.next_steps import render_after
 from tests.support.snapshots import Member, Tools
 
 EARLY, LAST = 31, 61
@@ -126,7 +127,14 @@ class Scene:
             session = replace(Session.on(cluster), inventory_path=Path("i.yml"))
             async with session.cleanup:
                 result = await salvage(SalvageRequest(self.root / "out/a.db", named, only_host, directory), session)
-        assert shlex.split(result.next_command) == ["orchestrator", "plan", "-i", "i.yml", "--snapshot", result.path]
+        assert result.next_step
+        assert shlex.split(render_after()(result.next_step))[1:] == [
+            "plan",
+            "-i",
+            "prod-1.yml",
+            "--snapshot",
+            result.path,
+        ]
         assert verify_snapshot(Path(result.path), lambda _: None).damages == ()
         assert open_snapshot(Path(result.path)).database.meta.transaction != UNCONFIRMED_TRANSACTION
         assert "etcd0" in {member.name for member in result.metadata.snapshot.members}
@@ -174,7 +182,7 @@ async def test_restored_wal_is_not_replayed_onto_an_empty_or_an_earlier_database
     scene.zero_database()
     with pytest.raises(OrchestratorError, match="nothing salvaged") as raised:
         await scene.salvage()
-    assert raised.value.next_step and raised.value.next_step.words == ("--from", f"master-1:{kept}")
+    assert raised.value.next_step == suggest_retry(from_=f"master-1:{kept}")
     scene.assert_complete(await scene.salvage(source=f"master-1:{kept}"))
 
 
@@ -217,7 +225,14 @@ async def test_backup_from_before_a_restore_is_only_suggested(scene: Scene) -> N
     scene.zero_database()
     with pytest.raises(OrchestratorError, match="nothing salvaged") as raised:
         await scene.salvage(scene.history.backup)
-    assert raised.value.next_step and raised.value.next_step.words == ("plan", "--snapshot", str(scene.history.backup))
+    assert raised.value.next_step
+    assert shlex.split(render_after()(raised.value.next_step))[1:] == [
+        "plan",
+        "-i",
+        "prod-1.yml",
+        "--snapshot",
+        str(scene.history.backup),
+    ]
 
 
 async def test_no_command_is_suggested_if_no_remedy_is_known(scene: Scene) -> None:
@@ -249,7 +264,7 @@ async def test_empty_start_does_not_hide_the_data_that_was_moved_aside(scene: Sc
     scene.start_again(3, restored=False)
     with pytest.raises(RefusedError, match="started empty") as raised:
         await scene.salvage()
-    assert raised.value.next_step and raised.value.next_step.words == ("--from", f"master-1:{aside}")
+    assert raised.value.next_step == suggest_retry(from_=f"master-1:{aside}")
     scene.assert_complete(await scene.salvage(source=f"master-1:{aside}"))
 
 
@@ -312,7 +327,7 @@ async def test_backup_of_an_abandoned_history_in_place_of_the_database_is_only_s
     shutil.copy(scene.history.backup.with_name("last.db"), scene.database)
     with pytest.raises(OrchestratorError, match=r"nothing salvaged: .*before or after a restore") as raised:
         await scene.salvage()
-    assert raised.value.next_step and raised.value.next_step.words == ("--from", f"master-1:{scene.database}")
+    assert raised.value.next_step == suggest_retry(from_=f"master-1:{scene.database}")
     result = await scene.salvage(source=f"master-1:{scene.database}")
     scene.assert_complete(result)
     assert result.loss.entries is None

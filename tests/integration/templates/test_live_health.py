@@ -49,7 +49,7 @@ def test_printed_commands_clear_alarm(host, gateway):
             update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
         subprocess.run(
-            ["sh", "-c", diagnose(inventory, all_facts, (), Selection(), Clues()).command.words[-1]], check=True
+            ["sh", "-c", diagnose(inventory, all_facts, (), Selection(), Clues()).command.arguments[-1]], check=True
         )
 
         assert probe(host, member).alarms == ()

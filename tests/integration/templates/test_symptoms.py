@@ -20,6 +20,7 @@ from orchestrator.core.hosts.symptoms import (
     read_symptoms,
     symptoms_query,
 )
+from orchestrator.errors import suggest_command
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders, snapshots
 from tests.support.kubernetes_objects import object_bytes
@@ -86,7 +87,9 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
     host.member.rename(aside)
     with snapshots.running(member, host.member.parent):
         fill(member, "new-uid")
-        assert diagnosis(host, member).command.words[:3] == ("salvage", "--from", f"master-1:{aside}")
+        assert diagnosis(host, member).command == suggest_command(
+            "salvage", from_=f"master-1:{aside}", to="salvaged.db"
+        )
 
     subprocess.run(["rm", "-r", host.member], check=True)
     facts = master(host, members_on_disk=(), data_entries=())

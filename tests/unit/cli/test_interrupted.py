@@ -11,15 +11,17 @@ import pytest
 from orchestrator.app.session import terminal
 from orchestrator.app.session.session import Session
 from orchestrator.cli.exit import run_command
+from orchestrator.cli.groups import CommandContext
 from orchestrator.engine import stop
 from orchestrator.engine.stop import StopState
+from tests.support.next_steps import context_of
 
 
 @pytest.mark.parametrize(("has_begun", "command"), [(False, "check"), (True, "resume")])
 def test_interrupt_suggests_resume_only_during_run(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_begun: bool, command: str
 ) -> None:
-    monkeypatch.setattr("sys.argv", ["orchestrator", "check"])
+    monkeypatch.setattr(CommandContext, "latest", context_of("check"))
     monkeypatch.setattr(stop, "_last_signal", 0)  # monkeypatch restores both for later tests
     monkeypatch.setattr(stop, "_during_a_run", False)
 

@@ -66,6 +66,7 @@ from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
+from tests.support.next_steps import render_after
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
 from tests.unit.source import SOURCES
@@ -143,7 +144,7 @@ SAMPLES: dict[str, BaseModel] = {
         InferredLog(lambda: iter(()), 1, 9, RevisionClock()),
         ("master-1:/wal",),
         (),
-        ("-i", "prod.yml"),
+        render_after("changes -i prod.yml"),
     ),
     "check": CheckResult((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)).document(),
     "error": error_json(RefusedError("a check blocks"), "orchestrator check"),

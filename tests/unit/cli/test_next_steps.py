@@ -7,84 +7,132 @@ import re
 
 import pytest
 
-from orchestrator import command_line
+from orchestrator.cli.choices import Choices, apply_step, options_of, render, render_remedy
+from orchestrator.core.model.plan import PlanKind, ToolFile
+from orchestrator.core.report.result import next_command
+from orchestrator.core.runs.choices import with_choices_of
+from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import (
+    Exactly,
     HaltedError,
     RefusedError,
     suggest_command,
     suggest_external,
     suggest_point,
     suggest_retry,
+    suggest_variant,
 )
-from tests.support.next_steps import all_commands, assert_next_steps
-from tests.unit.cli.typed import takes
+from tests.support import builders
+from tests.support.next_steps import all_commands, assert_next_steps, choices_of, render_after
 from tests.unit.source import SOURCES, calls_of, modules_with, nodes_of
 
 COMMANDS = all_commands()
 
 
-def having(option):
-    return {name for name, command in COMMANDS.items() if takes(command, option)}
+AWKWARD = ("a b", "it's", "$HOME;*", "--json", "a=b")
+NUMBERS = ("jobs", "on", "keep", "keep_days", "bump_revision")
+VALIDATED = {"host_timeout": "90s", "limit_rate": "1M", "strategy": "manual", "restart": "pods", "override": "unhashed"}
 
 
-def test_facts_about_the_commands_are_true():
-    for option, names in command_line.INHERITED_BY.items():
-        assert set(names) <= having(option), option
-    assert set(command_line.WITH_POINT) == having("--at")
-    assert set(command_line.WITHOUT_HOST_TIMEOUT) == having("-i") - having("--host-timeout")
-    assert [name for name in COMMANDS if command_line.command_name([*name.split(), "-q"]) != name] == []
+def every_option(name, text):
+    """Return a change to each option of a command."""
+    changes = {}
+    for key, option in options_of(name).items():
+        value = "3" if key in NUMBERS else VALIDATED.get(key, text)
+        changes[key] = True if option.is_flag or option.count else value
+    return changes
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_rendered_line_parses_back_to_the_same_choices(name):
+    required = [one.name for one in COMMANDS[name].params if one.param_type_name == "argument" and one.required]
+    for text in AWKWARD:
+        arguments = ["check" if argument == "action" else text for argument in required]
+        step = suggest_command(name, *arguments, **every_option(name, text))
+        step = step.with_options(undo=None, runbook=None)  # they exclude --at
+        parsed = choices_of(render(step, Choices()).removeprefix("orchestrator "))
+        assert parsed == apply_step(step, Choices())
+        assert choices_of(render(suggest_retry(), parsed).removeprefix("orchestrator ")) == parsed
 
 
 def test_suggested_commands_have_their_options():
     """This also reaches the suggestions that no test provokes."""
-    calls = [
-        [word.value for word in call.args if isinstance(word, ast.Constant)]
-        for _, _, call in calls_of("suggest_command")
-        if isinstance(call.args[0], ast.Constant)
-    ]
+    calls = [call for _, _, call in (*calls_of("suggest_command"), *calls_of("suggest_variant"))]
     assert len(calls) >= 30
-    for name, *words in calls:
-        assert all(takes(COMMANDS[name], word) for word in words if word.startswith("-")), (name, words)
+    for call in (call for call in calls if isinstance(call.args[0], ast.Constant)):
+        name, *arguments = (word.value for word in call.args if isinstance(word, ast.Constant))
+        assert {option.arg for option in call.keywords if option.arg} <= options_of(name).keys(), ast.unparse(call)
+        assert not any(argument.startswith("-") for argument in arguments), ast.unparse(call)
+    known = {option for name in COMMANDS for option in options_of(name)}
+    assert {option.arg for _, _, call in calls_of("suggest_retry") for option in call.keywords} <= known
+
+
+def test_abort_suggests_the_plan_with_every_choice_of_its_restore():
+    tool = ToolFile(path="/bin/etcdutl", sha256="0" * 64, size_bytes=1, version="3.5.9")
+    chosen = {"snapshot_path": "a.db", "overrides": ("unhashed",), "strategy": "manual", "tool": tool}
+    restore = builders.plan().model_copy(update=chosen)
+    abort = builders.plan().model_copy(update={"kind": PlanKind.ABORT, "undoes": restore.run})
+    step = next_command(with_choices_of(restore, abort), RunResult())
+    assert render_after("abort -i c.yml --host-timeout 5m --confirm c")(step) == (
+        "orchestrator plan -i c.yml --host-timeout 5m --snapshot a.db --override unhashed "
+        "--strategy manual --etcdutl /bin/etcdutl"
+    )
 
 
 @pytest.mark.parametrize(
     ("typed", "step", "expected"),
     [
-        ("fleet check f --scheduler=a", suggest_retry("--scheduler", "b"), "fleet check f --scheduler b"),
-        ("runs --host-timeout 90 -q", suggest_retry("--host-timeout", "450"), "runs -q --host-timeout 450"),
-        ("abort --destroyed a", suggest_retry("--destroyed", "b"), "abort --destroyed a --destroyed b"),
-        ("restore -- a.db", suggest_retry("--confirm", "c"), "restore --confirm c -- a.db"),
+        ("fleet check f --scheduler=a", suggest_retry(scheduler="b"), "fleet check f --scheduler b"),
+        ("runs --host-timeout 90 -q", suggest_retry(host_timeout="450"), "runs -q --host-timeout 450"),
+        ("abort --destroyed a", suggest_retry(destroyed=["b"]), "abort --destroyed a --destroyed b"),
+        ("restore -- a.db", suggest_retry(confirm="c"), "restore --snapshot a.db --confirm c"),
         ("salvage --to a.db", suggest_point(7), ""),
         ("recover --undo 3-4", suggest_point(7), ""),
-        ("plan a.db --wal w --runbook r", suggest_retry("--at", "end"), ""),
-        ("snapshot ls m1:/a.db", suggest_retry("--host-timeout", "450"), ""),
-        ("check --json a.db -i c.yml", suggest_command("check", "--snapshot", "a.db"), ""),
+        ("plan a.db --wal w --runbook r", suggest_retry(at="end"), ""),
+        ("snapshot ls m1:/a.db", suggest_retry(host_timeout="450"), ""),
+        ("check --json a.db -i c.yml", suggest_command("check", snapshot="a.db"), ""),
         ("check", suggest_retry(), ""),
-        ("check", suggest_command("check", "--compare-data"), "check -i c.yml --compare-data"),
-        ("plan /dev/fd/63", suggest_command("restore", "--snapshot", "/dev/fd/63"), ""),
+        ("check", suggest_command("check", compare_data=True), "check -i c.yml --compare-data"),
+        ("plan /dev/fd/63", suggest_command("restore", snapshot="/dev/fd/63"), ""),
         (
             "restore a.db --identity=k --without a --without b --gone g",
-            suggest_command("resume", "r1", "--without", "b"),
-            "resume -i c.yml --identity k --without a r1 --without b",
+            suggest_command("resume", "r1", without=["b"]),
+            "resume -i c.yml r1 --identity k --without a --without b",
         ),
         ("recover --undo 3-4 --wal w", suggest_command("changes"), "changes -i c.yml --wal w"),
+        (
+            "changes --host-timeout 5m",
+            suggest_command("recover", undo="3-4"),
+            "recover -i c.yml --host-timeout 5m --undo 3-4",
+        ),
+        (
+            "check a.db --override unhashed --take-over r1 --compare-data --json",
+            suggest_variant("restore", override=["quorum-healthy"]),
+            "restore -i c.yml --take-over r1 --snapshot a.db --override unhashed --override quorum-healthy",
+        ),
+        (
+            "restore a.db --at end --wal w -n --confirm c --destroyed a",
+            suggest_variant("restore", at="7", wal=Exactly(("/w",))),
+            "restore -i c.yml --snapshot a.db --at 7 --wal /w",
+        ),
+        ("plan a.db --at end", suggest_variant("plan", at=None), "plan -i c.yml --snapshot a.db"),
     ],
 )
 def test_command_after_a_lasting_error(typed, step, expected):
-    line = RefusedError("no", step).next_command("c.yml", typed.split())
+    line = render_remedy(RefusedError("no", step), choices_of(typed), "c.yml")
     assert line.removeprefix("orchestrator ") == expected
     assert_next_steps(typed.split(), 3, f"next: {line}")
 
 
 def test_passing_error_suggests_the_same_command():
     for error in (HaltedError("no", suggest_retry()), RefusedError("no", suggest_retry(), is_lasting=False)):
-        assert error.next_command("", ["resume", "r1"]) == "orchestrator resume r1"
+        assert render_remedy(error, choices_of("resume r1")) == "orchestrator resume r1"
 
 
 def test_inventory_is_the_typed_one_or_not_needed():
-    assert suggest_command("resume", "r1").to_shell("") == ""
-    assert suggest_command("backup list", "d").to_shell("") == "orchestrator backup list d"
-    assert suggest_command("runs").to_shell("", ["status", "--inventory=a"]) == "orchestrator runs -i a"
+    assert render(suggest_command("resume", "r1"), Choices()) == ""
+    assert render(suggest_command("backup list", "d"), Choices()) == "orchestrator backup list d"
+    assert render_after("status --inventory=a")(suggest_command("runs")) == "orchestrator runs -i a"
 
 
 @pytest.mark.parametrize(
@@ -117,8 +165,11 @@ def test_commands_mentioned_in_messages_exist():
 
 
 def test_values_are_quoted():
-    assert suggest_command("resume", "r1").to_shell("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
-    assert suggest_external("${EDITOR:-vi}", "+3", "a b.yml").to_shell("") == "${EDITOR:-vi} +3 'a b.yml'"
+    assert (
+        render(suggest_command("resume", "r1"), Choices(), "my cluster.yml")
+        == "orchestrator resume -i 'my cluster.yml' r1"
+    )
+    assert render(suggest_external("${EDITOR:-vi}", "+3", "a b.yml"), Choices()) == "${EDITOR:-vi} +3 'a b.yml'"
 
 
 def test_no_text_has_a_placeholder_for_the_inventory():

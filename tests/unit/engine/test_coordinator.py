@@ -116,7 +116,7 @@ def test_resume_waits_at_the_barrier_although_all_steps_are_done(cluster, answer
     cluster.hosts["master-2"].answers = [answer]
     with pytest.raises(HaltedError, match="master-2") as halt:
         cluster.run(phase(steps(DOWN), barrier=probe()), phase(steps(SWAP)))
-    assert halt.value.next_step.words[0] == ("abort" if answer is NO else "resume")
+    assert halt.value.next_step.command == ("abort" if answer is NO else "resume")
     assert not cluster.starts(DOWN)
     assert not cluster.starts(SWAP)
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from orchestrator.cli.choices import render_remedy
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.engine.observe import _clock_offset_s, raise_if_unreachable
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, suggest_command, suggest_retry
+from tests.support.next_steps import choices_of
 
 
 def failed_output(failure: Failure, detail: str = "") -> Output:
@@ -38,7 +40,7 @@ def test_failed_masters_raise_matching_error_and_remedy(
     assert remedy in raised.value.message
     assert "connection" not in raised.value.message or remedy == "--without HOST"
     assert raised.value.next_step == (suggest_command("check") if Failure.UNREACHABLE in failures else None)
-    assert raised.value.next_command("i.yml", ["check"]) == ""
+    assert render_remedy(raised.value, choices_of("check"), "i.yml") == ""
 
 
 def test_slow_master_is_not_reported_as_lost() -> None:
@@ -46,7 +48,7 @@ def test_slow_master_is_not_reported_as_lost() -> None:
     with pytest.raises(UnreachableError, match="overloaded") as raised:
         raise_if_unreachable({"master-1": slow})
     assert "--without" not in raised.value.message
-    assert raised.value.next_step == suggest_retry("--host-timeout", "1500")
+    assert raised.value.next_step == suggest_retry(host_timeout="1500")
 
 
 @pytest.mark.parametrize(

@@ -43,7 +43,7 @@ def test_failed_step_is_not_repeated_unless_that_is_safe(cluster):
     cluster.hosts[HOST].add_marker(SWAP, exit_code=1)
     with pytest.raises(HaltedError, match="not safe") as halt:
         cluster.run(phase(steps(SWAP, [HOST])))
-    assert halt.value.next_step.words[0] == "abort"
+    assert halt.value.next_step.command == "abort"
     assert not cluster.starts(SWAP)
 
     cluster.run(phase(steps(SWAP, [HOST], rerunnable=True)))
@@ -55,4 +55,4 @@ def test_lost_connection_is_no_reason_to_give_the_run_up(cluster):
     cluster.hosts[HOST].outcomes[SWAP] = LOST
     with pytest.raises(HaltedError) as halt:
         cluster.run(phase(steps(SWAP, rerunnable=True)))
-    assert halt.value.next_step.words[0] == "resume"
+    assert halt.value.next_step.command == "resume"

@@ -56,7 +56,7 @@ def confirmed(scene: Scene) -> tuple[str, ...]:
 
 def next_command(ended: FinishedCommand) -> str:
     """Return the arguments of the next command that a successful run suggests."""
-    (line,) = (line for line in ended.out.splitlines() if line.startswith("next "))
+    (line,) = (line for line in ended.out.splitlines() if line.startswith("next: "))
     return line.partition(" orchestrator ")[2]
 
 

@@ -23,7 +23,7 @@ from orchestrator.errors import NotConfirmedError
 from orchestrator.kubernetes.contents import ContentsReader
 from tests.support import builders
 from tests.support.builders import REVISION, masters, snapshot_facts
-from tests.support.next_steps import assert_next_steps
+from tests.support.next_steps import assert_next_steps, render_after
 
 HINT = "would save up to 400 writes"
 DOWN = builders.plan().model_copy(update={"wal_hint": HINT, "snapshot_path": "a.db"})
@@ -38,9 +38,8 @@ def replay_facts(**changes):
 
 
 @pytest.fixture
-def session(monkeypatch):
-    monkeypatch.setattr("sys.argv", ["orchestrator", *TYPED])
-    return Session(Path("c.yml"))
+def session():
+    return Session(Path("c.yml"), render=render_after(shlex.join(TYPED)))
 
 
 @pytest.mark.parametrize(
@@ -51,14 +50,15 @@ def session(monkeypatch):
     ],
 )
 def test_next_saves_the_writes(saved, recommended, default, session, printed):
-    text = printed(print_plan, commands._with_commands(PlanPreview(DOWN), session, saved))
+    preview = commands._with_commands(PlanPreview(DOWN), session, saved)
+    text = printed(print_plan, replace(preview, render=session.render))
     assert f"instead   {HINT}\nnext: orchestrator {recommended}\n  or: orchestrator {default}\n" in text
     assert_next_steps(TYPED, 0, text)
 
 
 @pytest.mark.parametrize("plan", [HEALTHY, DOWN.model_copy(update={"undoes": "r0"})], ids=["quorum", "take-over"])
 def test_end_of_the_wal_is_not_recommended_if_it_may_contain_the_mistake(plan, session):
-    assert not commands._with_commands(PlanPreview(plan), session).saving_command
+    assert not commands._with_commands(PlanPreview(plan), session).saving_step
 
 
 async def test_prompt_names_the_command_that_saves_the_writes(session, capsys):
@@ -66,7 +66,7 @@ async def test_prompt_names_the_command_that_saves_the_writes(session, capsys):
         await commands._confirm_restore(session, DOWN)
     hint, command = capsys.readouterr().err.splitlines()[-2:]
     assert hint.endswith(HINT)
-    assert command.removeprefix("to lose less: ") == raised.value.next_command("c.yml", TYPED)
+    assert command.removeprefix("to lose less: ") == session.render(raised.value.next_step)
     assert shlex.split(command)[-2:] == ["--at", "end"]
 
 

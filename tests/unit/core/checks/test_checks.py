@@ -21,7 +21,7 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import build_masters
 from orchestrator.distros.control_kublr import check_stoppable
-from orchestrator.errors import RefusedError, UsageError, suggest_command
+from orchestrator.errors import RefusedError, UsageError, suggest_variant
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support.builders import DATA, altered, etcd_of, inventory, masters, snapshot_facts
 
@@ -613,14 +613,14 @@ def test_findings_are_sorted_with_blockers_first() -> None:
 def test_blocker_stops_the_command_with_its_remedy() -> None:
     facts = changed(data_entries=("command",), free_inodes=1)
     with pytest.raises(RefusedError) as refused:
-        refuse_blocked(findings(facts), ("a.db",))
+        refuse_blocked(findings(facts), {"snapshot": "a.db"})
     assert refused.value.exit_code == 3
     assert refused.value.message.startswith(f"armed: {FIRST}: {DATA}/command exists")
     assert refused.value.message.endswith("(and 1 more)")
     assert f"; {findings(facts)[0].remedy} (and" in refused.value.message
-    assert refused.value.next_step == suggest_command("check", "a.db")
+    assert refused.value.next_step == suggest_variant("check", snapshot="a.db")
     with pytest.raises(RefusedError) as refused:
-        refuse_blocked(findings(changed(free_inodes=1)), ("a.db",))
+        refuse_blocked(findings(changed(free_inodes=1)), {"snapshot": "a.db"})
     assert refused.value.next_step is None, "`check` would only name the same blocker"
     refuse_blocked(findings(changed(clock_offset_s=2.0)))  # a warning does not raise
 

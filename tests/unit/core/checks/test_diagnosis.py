@@ -16,6 +16,7 @@ from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import HashKv, ResponseError
 from tests.support.builders import altered, inventory, masters, snapshot_facts
+from tests.support.next_steps import render_after
 from tests.unit.core.checks.recorded_logs import API_SERVER, ETCD, LOGS
 
 NOW_S = 1_800_000_000
@@ -26,7 +27,7 @@ def diagnosis(facts, *extra_findings, snapshot="", cluster=None, **clues):
     cluster = cluster or inventory(3 if len(facts) > 1 else 1)
     findings = (*check_all(cluster, None, facts, frozenset()), *extra_findings)
     result = diagnose(cluster, facts, findings, Selection(snapshot), Clues(**clues, now_s=NOW_S))
-    line = result.command.to_shell("i.yml", ("check",)) if result.command else ""
+    line = render_after("check -i i.yml")(result.command) if result.command else ""
     return result.sentence, line, with_causes_first(findings, result.causes)
 
 

@@ -6,6 +6,7 @@ from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.displaced_claims import ClaimUsers, claim_steps, plan_displaced_claim
 from orchestrator.core.objects.recovery import VOLUME_CLAIMS, RecoveryAction, RecoveryItem
 from orchestrator.kubernetes.registry import ObjectKey
+from tests.support.next_steps import render_after
 
 CLAIM = ObjectKey(VOLUME_CLAIMS, "shop", "data")
 
@@ -49,9 +50,9 @@ def test_what_scaling_cannot_stop_is_named():
     unrelated = owned("db", "Shop", "main", {"replicas": 1, "template": {"spec": {}}})
     pods = [owned("web-5d-x", "ReplicaSet", "web-5d", mounts), owned("report-x", "Job", "report", mounts)]
     steps = claim_steps(
-        [RecoveryItem(CLAIM, RecoveryAction.CONFLICT)], ClaimUsers([unrelated], [deployment], pods), (), ()
+        [RecoveryItem(CLAIM, RecoveryAction.CONFLICT)], ClaimUsers([unrelated], [deployment], pods), (), {}
     )
-    assert steps.commands == (
+    assert tuple(map(render_after("recover"), steps.commands)) == (
         "kubectl scale -n shop deployment/web --replicas=0",
         "kubectl delete -n shop pvc/data",
         "orchestrator recover pvc/data -n shop",

@@ -18,6 +18,7 @@ from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, plan
+from tests.support.next_steps import render_after
 
 LOST = "master-2"
 ETCDUTL = RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21")
@@ -194,7 +195,7 @@ def test_pause_step_moves_to_another_master() -> None:
 @pytest.mark.parametrize("restore", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
 def test_report_warns_against_starting_left_out_master(restore: Plan) -> None:
     result = RunResult(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
-    lines = dict(CompletedRun(restore, result, 60.0, inventory="prod-1.yml").lines())
+    lines = dict(CompletedRun(restore, result, 60.0, render=render_after()).lines())
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]
     assert lines["left out"].endswith("with an empty one: `join master-2`")

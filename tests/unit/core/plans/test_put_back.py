@@ -17,6 +17,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import scripts_used_by
 from tests.support import builders
 from tests.support.builders import LAPTOP, MADE_AT_UTC, RUN, altered, scripts
+from tests.support.next_steps import render_after
 
 FILE_SET = HostFileSet(
     FileFingerprint(size_bytes=9, sha256="ab"), ("/etc/kubernetes", "/etc/kubernetes/x"), ("kubelet.service",)
@@ -68,12 +69,16 @@ def test_no_step_starts_or_stops_a_service() -> None:
 @pytest.mark.parametrize(
     ("put_back", "next_command"),
     [
-        (plan("master-1", "master-2", "master-3"), "restore -i prod-1.yml --snapshot /backups/ --identity key.txt"),
+        (plan("master-1", "master-2", "master-3"), "restore -i prod-1.yml --identity key.txt --snapshot /backups/"),
         (plan("master-2", quorum=True), "join -i prod-1.yml master-2"),
     ],
 )
 def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_command: str) -> None:
-    lines = dict(CompletedRun(put_back, RunResult(), 5.0, inventory="prod-1.yml", identity="key.txt").lines())
+    lines = dict(
+        CompletedRun(
+            put_back, RunResult(), 5.0, render=render_after("put-back -i prod-1.yml --from a --identity key.txt")
+        ).lines()
+    )
     assert lines["next"] == f"orchestrator {next_command}"
     assert lines["result"] == "written: every path is as in the archive; no service was started"
 
@@ -81,13 +86,13 @@ def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_
 def test_next_command_leaves_out_same_masters() -> None:
     put_back = plan("master-1", "master-2")
     put_back = put_back.model_copy(update={"inventory": put_back.inventory.leave_out(["master-3"])})
-    lines = dict(CompletedRun(put_back, RunResult(), 5.0, inventory="prod-1.yml").lines())
+    lines = dict(CompletedRun(put_back, RunResult(), 5.0, render=render_after()).lines())
     assert lines["next"] == "orchestrator restore -i prod-1.yml --snapshot /backups/ --without master-3"
 
 
 def test_open_run_can_be_resumed_or_aborted() -> None:
     summary = summarize_status(plan("master-1"), {}, {})
-    assert [choice.command.words[0] for choice in summary.choices] == ["resume", "abort"]
+    assert [choice.step.command for choice in summary.choices] == ["resume", "abort"]
     assert "nothing was stopped" in summary.sentence
 
 

@@ -34,6 +34,7 @@ from orchestrator.distros import KUBEADM, KUBLR
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
+from tests.support.next_steps import render_after
 
 UNDO_RUN = "20261122t040000z-aaaa"
 MASTERS = ("master-1", "master-2", "master-3")
@@ -462,7 +463,7 @@ def test_undo_on_minority_does_not_wait_for_quorum(kind: PlanKind) -> None:
     undo = target.plan.model_copy(
         update={"kind": kind, "undoes": RUN, "phases": trimmed, "snapshot": None, "snapshot_path": ""}
     )
-    lines = dict(CompletedRun(undo, RunResult(), 60.0, inventory="prod-1.yml").lines())
+    lines = dict(CompletedRun(undo, RunResult(), 60.0, render=render_after()).lines())
     assert "too few masters are left for a quorum" in lines["result"]
     assert lines["next"] == "orchestrator check -i prod-1.yml --without master-2 --without master-3"
 

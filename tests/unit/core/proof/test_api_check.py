@@ -26,6 +26,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.kubernetes.registry import api_resource
 from tests.support import builders
 from tests.support.facts_text import facts_text
+from tests.support.next_steps import render_after
 from tests.support.screens import Printed
 
 REVISION = builders.REVISION
@@ -114,7 +115,7 @@ def test_single_failure_is_reported_with_remedy(
     assert error.exit_code == 20
     assert error.message == f"etcd is proven, the API is not: {message}"
     assert error.next_step is not None
-    assert error.next_step.to_shell("prod.yml").startswith("kubectl ")
+    assert render_after()(error.next_step).startswith("kubectl ")
 
 
 @pytest.mark.parametrize(
@@ -205,7 +206,7 @@ def test_empty_output_gives_empty_responses() -> None:
 def result_text(printed: Printed, result: ApiCheckResult) -> str:
     return printed(
         print_result,
-        CompletedRun(plan(), RunResult(proof=PROOF), 20.0, inventory="prod-1.yml", served=result),
+        CompletedRun(plan(), RunResult(proof=PROOF), 20.0, render=render_after(), served=result),
         width=200,
     )
 
@@ -230,7 +231,7 @@ def test_result_reports_api_failure_and_etcd_proof(printed: Printed) -> None:
     assert "API servers  not proven: 3 of 3 ready, 1 failure\n" in text
     assert "API fault    master-1: its watch does not deliver" in text
     assert "restart this API server" in text
-    assert text.endswith("next         kubectl get leases --all-namespaces\n")
+    assert text.endswith("next: kubectl get leases --all-namespaces\n")
 
 
 def test_json_has_responses_and_failures() -> None:

@@ -12,6 +12,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.etcd.details import Bump
 from tests.support import builders
 from tests.support.facts_text import facts_text
+from tests.support.next_steps import render_after
 from tests.support.screens import Printed
 
 PROOF = Proof("1", 48213, 2)
@@ -52,10 +53,10 @@ def test_report_lists_old_pods_and_restart_command(printed: Printed) -> None:
     assert (error.exit_code, "13 pods on worker-1, worker-2" in error.message) == (10, True)
     assert error.next_step is not None
     next_command = "orchestrator restart-workers -i prod-1.yml --restart pods"
-    assert error.next_step.to_shell("prod-1.yml") == next_command
+    assert render_after()(error.next_step) == next_command
     result = RunResult(proof=PROOF, old_pods=old_pods)
-    text = printed(print_result, CompletedRun(builders.plan(), result, 20.0, inventory="prod-1.yml"), width=300)
+    text = printed(print_result, CompletedRun(builders.plan(), result, 20.0, render=render_after()), width=300)
     assert "old pods    worker-1: default/0, default/1" in text
     assert "and 2 more\n" in text
-    assert f"next        {next_command}\n" in text
+    assert f"next: {next_command}\n" in text
     assert CompletedRun(builders.plan(), result, 20.0).document().old_pods["worker-2"] == ("default/z",)

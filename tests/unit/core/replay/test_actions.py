@@ -13,6 +13,7 @@ from orchestrator.core.replay.undo import RevisionRange, parse_range, plan_undo
 from orchestrator.core.report.actions import ActionFormat, action_lines
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.kubernetes.schema import Schema
+from tests.support.next_steps import render_after
 from tests.support.wal import ApiServer
 
 READER = ObjectReader(Schema({}, {}))
@@ -50,7 +51,8 @@ class Cluster(ApiServer):
 
     def lines(self, **style):
         entries = [
-            ActionFormat(READER, **style).entry(one, listed_edits(one, ChangeFilter())) for one in self.found().actions
+            ActionFormat(READER, render_after("changes"), **style).entry(one, listed_edits(one, ChangeFilter()))
+            for one in self.found().actions
         ]
         return [list(action_lines(entry)) for entry in entries]
 

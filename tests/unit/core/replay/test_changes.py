@@ -4,12 +4,13 @@ import pytest
 
 from orchestrator.core.replay.changes import ChangeFilter, key_filter, list_changes
 from orchestrator.core.report.changes import ChangesResult, change_rows, changes_document, reach_lines
+from tests.support.next_steps import render_after
 from tests.support.wal import START_S, ApiServer, deleted_shop, infer, kubernetes_write, numbered
 
 
 def document_of(log, notes=(), **wanted):
     changes = list_changes(log.writes(), b"/registry/", ChangeFilter(**wanted))
-    return changes_document(changes, log, ["m1:/wal"], notes, ["-i", "my cluster.yml"])
+    return changes_document(changes, log, ["m1:/wal"], notes, render_after("changes -i 'my cluster.yml'"))
 
 
 def test_lines():

@@ -20,6 +20,7 @@ from orchestrator.core.replay.point import (
 from orchestrator.core.replay.state import locate
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_point
+from tests.support.next_steps import render_after
 from tests.support.wal import ApiServer, deleted_shop, sample_object
 
 NOW = datetime(2030, 1, 31, 15, 30)
@@ -245,11 +246,11 @@ def test_encrypted_namespace_is_refused():
         revision_of(server, "before:ns/shop")
 
 
-@pytest.mark.parametrize("typed", [["--snapshot", "latest"], ["--snapshot=latest"]])
+@pytest.mark.parametrize("typed", ["--snapshot latest", "--snapshot=latest"])
 def test_retry_names_the_backup_that_latest_stood_for(typed):
     step = replace(suggest_point(7), replaced_value=("latest", "m1:/b/a.db"))
-    line = step.to_shell("", ["recover", *typed, "--at", "14:02"])
-    assert line.replace("=", " ") == "orchestrator recover --snapshot m1:/b/a.db --at 7"
+    line = render_after(f"recover {typed} --at 14:02")(step)
+    assert line == "orchestrator recover --snapshot m1:/b/a.db --at 7"
 
 
 @pytest.mark.parametrize("utc", ["2030-01-31T14:02:03Z", "2029-10-28T00:30:00Z", "2029-10-28T01:30:00Z"])

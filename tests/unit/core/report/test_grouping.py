@@ -20,6 +20,7 @@ from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
+from tests.support.next_steps import render_after
 from tests.support.screens import ManualClock, Printed
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
 from tests.unit.adapters.screen.plain_screen import Screen
@@ -70,7 +71,7 @@ def test_status_shows_repeated_reason_once(printed: Printed) -> None:
     records |= {name: [ActionRecord("workers.restart", 1, ActionState.RUNNING, None)] for name in WORKERS[:120]}
     text = printed(
         print_status,
-        RunStatus(plan, records, {}, summarize_status(plan, records, {}), inventory="prod-1.yml"),
+        RunStatus(plan, records, {}, summarize_status(plan, records, {}), render=render_after()),
         width=200,
     )
     assert "worker-1, worker-2, worker-3 and 117 more: running: reboot" in text

@@ -19,6 +19,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
+from tests.support.next_steps import render_after
 from tests.support.screens import Printed
 from tests.unit.core.report.sample_run import RunMarkers, claim, good_result, run_in_stop_phase, status_summary
 
@@ -29,31 +30,31 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
     result = good_result(failed_workers=("worker-2",), paused_s=30.0)
-    text = printed(print_result, CompletedRun(plan, result, 251.0, inventory="prod-1.yml"), width=200)
+    text = printed(print_result, CompletedRun(plan, result, 251.0, render=render_after()), width=200)
     assert len(text.splitlines()) == 9
     assert "hosts file  this run's lines stay on master-1, master-2, master-3" in text
     assert "28s, from the first service stopped until the API servers are ready and the controllers run (11s " in text
     assert "30s for the persistent volumes not counted" in text
     assert "failed: worker-2; the watches of hosts that are not restarted are stale" in text
-    assert f"next        orchestrator resume -i prod-1.yml {plan.run}\n" in text
+    assert f"next: orchestrator resume -i prod-1.yml {plan.run}\n" in text
 
 
 def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
-    text = printed(print_result, CompletedRun(builders.plan(), RunResult(), 20.0, inventory="prod-1.yml"), width=120)
+    text = printed(print_result, CompletedRun(builders.plan(), RunResult(), 20.0, render=render_after()), width=120)
     assert "outage      unknown: an earlier attempt stopped the services\n" in text
     assert "as an earlier attempt proved" in text
     assert "cluster id" not in text
 
 
 def test_outage_longer_than_attempt_is_explained(printed: Printed) -> None:
-    text = printed(print_result, CompletedRun(builders.plan(), good_result(), 20.0, inventory="prod-1.yml"), width=200)
+    text = printed(print_result, CompletedRun(builders.plan(), good_result(), 20.0, render=render_after()), width=200)
     assert "this attempt  20s\n" in text
 
 
 def test_result_without_worker_restart(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(restart=Restart.NONE))
     assert "leaves the workers alone" in printed(
-        print_result, CompletedRun(plan, good_result(), 20.0, inventory="prod-1.yml"), width=200
+        print_result, CompletedRun(plan, good_result(), 20.0, render=render_after()), width=200
     )
 
 
@@ -99,7 +100,7 @@ def status_text(
     summary = status_summary(hosts, claims, outage)
     return printed(
         print_status,
-        RunStatus(hosts.plan, hosts.records, claims, summary, *history, inventory="prod-1.yml", shows_history=True),
+        RunStatus(hosts.plan, hosts.records, claims, summary, *history, render=render_after(), shows_history=True),
         width=width,
     )
 

@@ -10,6 +10,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.run_status import StatusSummary, summarize_status
 from orchestrator.core.runs.timeline import Outage
+from orchestrator.errors import suggest_command
 from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
@@ -67,7 +68,8 @@ def summary_in(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
 def test_summary_of_stopped_restore(phase: str, sentence: str, commands: tuple[str, ...]) -> None:
     summary = summary_in(PhaseName(phase))
     assert summary.sentence == sentence
-    assert tuple(choice.command.words for choice in summary.choices) == tuple((name, builders.RUN) for name in commands)
+    steps = [(choice.step.command, *choice.step.arguments) for choice in summary.choices]
+    assert steps == [(name, builders.RUN) for name in commands]
     assert all(choice.meaning for choice in summary.choices)
 
 
@@ -83,4 +85,4 @@ def test_run_on_another_laptop_suggests_watching() -> None:
     claim = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", 4)
     summary = summarize_status(PLAN, records_until(PhaseName.KEEP), {"master-1": claim}, "", DOWN, 1010.0)
     assert summary.sentence.startswith(f"RUNNING in 7/13 keep on {builders.LAPTOP}, {BEFORE}; ")
-    assert [choice.command.words for choice in summary.choices] == [("status", "--watch")]
+    assert [choice.step for choice in summary.choices] == [suggest_command("status", watch=True)]

@@ -17,22 +17,24 @@ from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import RunStatus
 from orchestrator.core.runs.timeline import Outage
+from orchestrator.errors import suggest_command
 from tests.support import builders
+from tests.support.next_steps import render_after
 from tests.support.screens import ManualClock, assert_golden, text_of
 from tests.unit.core.report import sample_findings, sample_run
 
 PLAN = builders.plan(views=builders.masters(3, resolving=False, quorum=True), overrides=frozenset(("quorum-healthy",)))
 """Uses every phase: a quorum is overridden, peer names do not resolve, and workers reboot."""
-NEXT = "orchestrator restore -i prod-1.yml --snapshot etcd.db"
+NEXT = suggest_command("restore", snapshot="etcd.db")
 WIDTH = 80
 
 
 def show_plan(console: Console) -> None:
-    print_plan(console, PlanPreview(PLAN, shows_steps=True, next_command=NEXT))
+    print_plan(console, PlanPreview(PLAN, shows_steps=True, next_step=NEXT, render=render_after()))
 
 
 def show_brief(console: Console) -> None:
-    print_plan(console, PlanPreview(PLAN, next_command=NEXT))
+    print_plan(console, PlanPreview(PLAN, next_step=NEXT, render=render_after()))
 
 
 def show_check(console: Console) -> None:
@@ -43,11 +45,11 @@ def show_status(console: Console) -> None:
     hosts = sample_run.run_in_stop_phase()
     claims = {name: sample_run.claim(75) for name in hosts.plan.masters}
     summary = sample_run.status_summary(hosts, claims, Outage(0))
-    print_status(console, RunStatus(hosts.plan, hosts.records, claims, summary, inventory="prod-1.yml"))
+    print_status(console, RunStatus(hosts.plan, hosts.records, claims, summary, render=render_after()))
 
 
 def show_result(console: Console) -> None:
-    print_result(console, CompletedRun(builders.plan(), sample_run.good_result(), 251.0, inventory="prod-1.yml"))
+    print_result(console, CompletedRun(builders.plan(), sample_run.good_result(), 251.0, render=render_after()))
 
 
 def show_live(console: Console) -> None:

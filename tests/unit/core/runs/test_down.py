@@ -73,7 +73,7 @@ def test_component_stopped_by_earlier_run_stays_down_until_started():
     [(False, "commit", "abort"), (True, "start", "rollback"), (False, "start", "restore")],
 )
 def test_way_out_never_returns_to_data_without_quorum(quorum, phase, command):
-    assert way_out_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).words[0] == command
+    assert way_out_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).command == command
 
 
 def test_late_refusal_gives_specific_reason():

@@ -21,6 +21,7 @@ from orchestrator.core.runs.past import (
 )
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
+from tests.support.next_steps import render_after
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
 DONE = tuple(ActionRecord(step, 1, ActionState.ENDED, 0) for step in ("claim.take", "start.lift", "release.claim"))
@@ -104,7 +105,7 @@ def test_rows_and_json() -> None:
     now_s = to_unix_time(builders.MADE_AT_UTC) + 120
     assert list(run_rows(history, now_s))[1] == ("r1", "restore", "2m ago", "complete")
     assert list(run_rows(history, now_s))[2] == ("r0", "?", "?", "unreadable")
-    assert kept_data_lines(history.runs[0], "prod.yml")[1:] == (
+    assert kept_data_lines(history.runs[0], render_after("runs -i prod.yml"))[1:] == (
         ("rollback", "orchestrator rollback -i prod.yml r1"),
         ("finish", "orchestrator finish -i prod.yml r1"),
     )

@@ -249,13 +249,13 @@ def test_run_is_open_until_last_step_is_done() -> None:
             done.setdefault(planned.host, []).append(record(1, ENDED, 0, name=planned.name))
     assert not summarize_status(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
-    assert summarize_status(PLAN, done, {}).choices[0].command == suggest_command("resume", PLAN.run)
+    assert summarize_status(PLAN, done, {}).choices[0].step == suggest_command("resume", PLAN.run)
     assert phase_states(PLAN, done)[-1].reasons == {"master-2": "still to do: release the host"}
 
 
 def test_undone_run_cannot_be_resumed() -> None:
     summary = summarize_status(PLAN, {}, {}, "r2")
-    assert (summary.is_open, summary.sentence, summary.choices[0].command) == (
+    assert (summary.is_open, summary.sentence, summary.choices[0].step) == (
         False,
         "UNDONE by run r2",
         suggest_command("status", "r2"),

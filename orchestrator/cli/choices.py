@@ -1,0 +1,185 @@
+"""What the operator has chosen, as one value, and the shell line that a suggestion makes of it.
+
+Click has parsed the choices, and Click's commands say which options they have.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cache
+from typing import Any
+
+from orchestrator.cli.groups import CommandContext, find_command
+from orchestrator.errors import Change, Exactly, NextStep, OrchestratorError
+
+Value = tuple[str, ...] | int
+"""The values of an option, or how often a flag is given."""
+
+_ACCESS = {"inventory", "kubeconfig", "host_timeout", "identity", "encryption_config", "etcd"}
+_SITUATION = _ACCESS | {"without", "gone", "at", "wal"}
+"""The choices that hold for every command that has the option."""
+_DISPLAY = {"json", "quiet", "verbose"}
+_CONFIRMATIONS = {"confirm", "destroyed", "volumes_done"}
+_PREVIEW = {"dry_run", "diff", "steps", "summary", "detailed_exitcode", "out", "runbook"}
+_THIS_TIME_ONLY = _DISPLAY | _CONFIRMATIONS | _PREVIEW
+"""The choices that only a retry keeps."""
+_EXCLUSIVE = ({"at", "undo"}, {"at", "runbook"})
+_PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
+"""The address of a snapshot that came through a pipe, which no later command can read."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """A command with its arguments and options, however they were spelled. Options are named as in `NextStep`."""
+
+    command: str = ""
+    arguments: tuple[str, ...] = ()
+    options: Mapping[str, Value] = field(default_factory=dict)
+
+    def shell_line(self) -> str:
+        inventory = list(self._words("inventory"))
+        others = [word for name in self.options if name != "inventory" for word in self._words(name)]
+        words = [*self.arguments, *others]
+        if any(argument.startswith("-") and argument != "-" for argument in self.arguments):
+            words = [*others, "--", *self.arguments]
+        return shlex.join(("orchestrator", *self.command.split(), *inventory, *words))
+
+    def _words(self, name: str) -> Iterator[str]:
+        if value := self.options.get(name):
+            spellings = options_of(self.command)[name].opts
+            if isinstance(value, int):
+                yield from [spellings[0] if name in _DISPLAY else spellings[-1]] * value
+            else:
+                yield from (word for text in value for word in (spellings[0], text))
+
+
+def typed_choices() -> Choices:
+    """Return the choices of the running command."""
+    return read_choices(CommandContext.latest) if CommandContext.latest else Choices()
+
+
+def read_choices(context: Any) -> Choices:
+    """Return what Click has parsed from the command line, without defaults and environment variables."""
+    parameters = {parameter.name: parameter for parameter in context.command.params}
+    arguments: list[str] = []
+    options: dict[str, Value] = {}
+    for name, value in context.params.items():
+        if value is None or context.get_parameter_source(name).name != "COMMANDLINE":
+            continue
+        parameter = parameters[name]
+        texts = tuple(map(str, value if isinstance(value, list | tuple) else [value]))
+        if parameter.param_type_name == "option":
+            options[_name(parameter)] = int(value) if parameter.is_flag or parameter.count else texts
+        elif name == "place" and "snapshot" in parameters:  # the argument that is the same as --snapshot
+            options["snapshot"] = texts
+        else:
+            arguments += texts
+    return Choices(_command_name(context), tuple(arguments), options)
+
+
+def _command_name(context: Any) -> str:
+    return f"{_command_name(context.parent)} {context.info_name}".strip() if context.parent else ""
+
+
+@cache
+def options_of(command: str) -> dict[str, Any]:
+    """Return Click's options of a command, by their names in a `NextStep`."""
+    return {_name(option): option for option in find_command(command).params if option.param_type_name == "option"}
+
+
+def _name(option: Any) -> str:
+    name: str = max(option.opts, key=len).lstrip("-").replace("-", "_")
+    return "from_" if name == "from" else name
+
+
+def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
+    """Return a suggestion as a shell line, or an empty string if it could not run."""
+    if step.kind == "program":  # its name is not quoted: it may be a shell variable
+        return f"{step.command} {shlex.join(step.arguments)}"
+    suggested = apply_step(step, typed, inventory)
+    return suggested.shell_line() if suggested else ""
+
+
+def render_remedy(error: OrchestratorError, typed: Choices, inventory: str = "") -> str:
+    """Return the shell line that an error suggests, if any. A lasting error never suggests the typed command."""
+    step = error.next_step
+    if step is None:
+        return ""
+    if error.is_lasting and step.kind != "program":
+        suggested = apply_step(step, typed, inventory)
+        if suggested and _repeats(suggested, typed):
+            return ""
+    return render(step, typed, inventory)
+
+
+def apply_step(step: NextStep, typed: Choices, inventory: str = "") -> Choices | None:
+    """Return the choices that a step suggests, or None if they could not run. ``inventory`` is the file in use."""
+    suggested = _retry(step, typed) if step.kind == "again" else _follow_up(step, typed, inventory)
+    if suggested and any(pair <= suggested.options.keys() for pair in _EXCLUSIVE):
+        return None
+    return suggested
+
+
+def _retry(step: NextStep, typed: Choices) -> Choices | None:
+    # A slow host may respond to a second try, even if the command cannot wait longer.
+    if not typed.command or step.options.keys() - options_of(typed.command).keys() - {"host_timeout"}:
+        return None
+    old, new = step.replaced_value
+
+    def replaced(texts: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(new if text == old else text for text in texts)
+
+    options = {name: value if isinstance(value, int) else replaced(value) for name, value in typed.options.items()}
+    return _changed(Choices(typed.command, replaced(typed.arguments), options), step.options)
+
+
+def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None:
+    accepted = options_of(step.command)
+    inherited = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _SITUATION
+    options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
+    changes = {"inventory": inventory, **step.options} if inventory else step.options
+    suggested = _changed(Choices(step.command, step.arguments, options), changes)
+    # The default inventory may describe another cluster.
+    needs_inventory = "inventory" in accepted and accepted["inventory"].default and "kubeconfig" not in accepted
+    if needs_inventory and "inventory" not in suggested.options:
+        return None
+    files = (*suggested.arguments, *_texts(suggested.options.get("snapshot", ())))
+    return None if any(map(_PIPE.fullmatch, files)) else suggested
+
+
+def _changed(choices: Choices, changes: Mapping[str, Change]) -> Choices:
+    """Apply the changes for which the command has an option. They come last, where the operator sees them."""
+    accepted = options_of(choices.command)
+    options = dict(choices.options)
+    for name, change in changes.items():
+        if name in accepted and (value := _changed_value(options.pop(name, ()), change)):
+            options[name] = value
+    return replace(choices, options=options)
+
+
+def _changed_value(old: Value, change: Change) -> Value:
+    if change is None or isinstance(change, bool):
+        return int(bool(change))
+    if isinstance(change, str):
+        return (change,) if change else ()
+    if isinstance(change, Exactly):
+        return change.values
+    return tuple(dict.fromkeys((*_texts(old), *change)))
+
+
+def _texts(value: Value) -> tuple[str, ...]:
+    return () if isinstance(value, int) else value
+
+
+def _repeats(suggested: Choices, typed: Choices) -> bool:
+    """Return whether the suggestion does no more than the typed command, however it prints."""
+    confirms = suggested.options.get("confirm") not in (None, typed.options.get("confirm"))
+    return not confirms and _essentials(suggested) == _essentials(typed)
+
+
+def _essentials(choices: Choices) -> Choices:
+    names = choices.options.keys() - _DISPLAY - {"inventory", "confirm"}
+    return replace(choices, options={name: choices.options[name] for name in names})
