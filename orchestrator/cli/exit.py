@@ -15,7 +15,7 @@ from types import FrameType
 from typing import Any, NoReturn, TypeVar
 
 from orchestrator.adapters.debug_log import log_path
-from orchestrator.adapters.screen.check_tables import print_error
+from orchestrator.adapters.screen.check_tables import print_error, print_error_text
 from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
 from orchestrator.app.runs.outage import record_down_components
@@ -30,6 +30,7 @@ from orchestrator.frozen import Document
 
 Request = TypeVar("Request")
 Outcome = TypeVar("Outcome")
+Suggested = TypeVar("Suggested", bound=Suggesting)
 Shown = TypeVar("Shown", bound=Result | Document)
 
 _json_printed = False
@@ -122,6 +123,22 @@ def show(
             stderr_console().print(f"cannot write the report: {error.strerror}", soft_wrap=True)
     if isinstance(result, Result) and result.error:
         fail(result.error, session.suggested_inventory)
+
+
+def show_around_error(
+    result: Suggested,
+    session: Session,
+    before: Callable[[Any, Suggested], None],
+    after: Callable[[Any, Suggested], None],
+) -> None:
+    """Print a result that ends with its own advice, which must stay last on the screen."""
+    result = replace(result, render=session.render)
+    before(stdout_console(), result)
+    if error := result.error:
+        print_error_text(stderr_console(), error, _log_failure("%s (exit %s)", error.message, error.exit_code))
+    after(stdout_console(), result)
+    if error:
+        raise SystemExit(error.exit_code) from error
 
 
 def export(result: Export, session: Session) -> None:

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.check_tables import print_check
+from orchestrator.adapters.screen.check_tables import print_check, print_verdict
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.replay.snapshot import Confirmation
@@ -19,7 +19,7 @@ from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show
+from orchestrator.cli.exit import run_command, show, show_around_error
 
 commands = typer.Typer()
 
@@ -51,7 +51,11 @@ def check(
     source = SnapshotRequest.parse(typed, identity) if typed else None
     request = CheckRequest(source, frozenset(override or ()), take_over, compare_data)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
-    show(run_command(check_cluster, request, session), session, as_json, print_check)
+    result = run_command(check_cluster, request, session)
+    if result.has_state and not as_json:
+        show_around_error(result, session, print_check, print_verdict)
+    else:
+        show(result, session, as_json, print_check)
 
 
 @commands.command()

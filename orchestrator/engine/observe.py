@@ -55,13 +55,14 @@ class Observation:
         """The hosts that could be contacted but did not respond within the time limit."""
         return tuple(name for name, output in self.unreachable.items() if output.failure is Failure.TIMEOUT)
 
-    def require_reachable(self, inventory: Inventory) -> None:
+    def require_reachable(self, inventory: Inventory, remedy: str | None = None) -> None:
         """Raise UnreachableError or LoginError if a master or an API server host did not respond.
 
         A restore must stop the services on all of these hosts.
         """
         raise_if_unreachable(
-            {name: output for name, output in self.unreachable.items() if inventory.host(name).role in STOPPED_ROLES}
+            {name: output for name, output in self.unreachable.items() if inventory.host(name).role in STOPPED_ROLES},
+            remedy,
         )
 
 

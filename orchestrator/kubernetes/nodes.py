@@ -24,6 +24,7 @@ from orchestrator.kubernetes.fields import (
     get_map_keys,
     get_message,
     get_messages,
+    get_number,
     get_text,
     open_envelope,
     open_object,
@@ -70,6 +71,13 @@ def read_lease(value: bytes) -> Lease:
     lease = _open(value, "coordination.k8s.io/v1", "Lease")
     spec = get_message(lease, SPEC)
     return Lease(get_text(lease, METADATA, NAME), get_text(spec, _HOLDER), _read_time(spec, _RENEW_TIME))
+
+
+def read_lease_expiry(value: bytes) -> float:
+    """Return when a Lease ends unless it is renewed, in seconds since 1970. Raises ``ObjectError``."""
+    spec = get_message(_open(value, "coordination.k8s.io/v1", "Lease"), SPEC)
+    renewed = _read_time(spec, _RENEW_TIME)
+    return renewed.timestamp() + get_number(spec, Field(2, "leaseDurationSeconds")) if renewed else 0
 
 
 def read_node(value: bytes) -> Node:

@@ -89,6 +89,9 @@ def assert_next_steps(typed: Sequence[object], code: int, out: str, err: str = "
     text = f"{out}\n{err}"
     for line in {*_LABELLED.findall(text), *_UNLABELLED.findall(text), *map(json.loads, _IN_JSON.findall(text))}:
         is_lasting = code in _LASTING_CODES and not _PASSING_REFUSALS.search(text)
+        if line.startswith("orchestrator check") and "Power on or reconnect" in text:
+            parse(tuple(shlex.split(line)[1:]))  # the operator acts first, so this is no mere repetition
+            continue
         try:
             _assert_can_run(tuple(shlex.split(line)[1:]), tuple(map(str, typed)), is_lasting=is_lasting)
         except Exception as error:

@@ -61,7 +61,7 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     operator = Newcomer(Laptop(home, None, {"COLUMNS": str(COLUMNS), "LINES": "50"}))
 
     operator.run_command(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
-    operator.run_command("check", 0, "quorum-lost", "0 blockers")
+    operator.run_command("check", 0, "etcd has no quorum")
     saving = ("next: orchestrator restore", "--at end", "or: orchestrator restore")
     operator.run_command("plan --snapshot backup.db", 0, "point of no return", "outage", *saving)
     with operator.start_command(

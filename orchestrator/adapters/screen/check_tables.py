@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from rich.console import Console
 from rich.text import Text
@@ -12,13 +13,18 @@ from orchestrator.adapters.screen.layout import (
     print_columns,
     print_next_command,
     print_preformatted,
+    print_rows,
     print_text,
 )
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.report.check import CheckResult
+from orchestrator.core.report.cluster_state import state_rows
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
-from orchestrator.core.report.findings import CLUSTER_LABEL, CheckResult, findings_footer, format_remedy, group_findings
+from orchestrator.core.report.findings import CLUSTER_LABEL, format_remedy, group_findings
 from orchestrator.core.text import printable, strip_controls
-from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError, UsageError
+from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError, Render, UsageError
 
 MIN_FINDING_TEXT_WIDTH = 70
 """A finding's text is printed beside the host and check names only if this many columns remain for it."""
@@ -26,19 +32,31 @@ _SEVERITY_STYLES = {Severity.BLOCK: "bold red", Severity.WARN: "yellow", Severit
 
 
 def print_check(console: Console, result: CheckResult) -> None:
-    print_findings(console, result.findings, result.hosts)
-    if not (result.error and result.diagnosis in result.error.message):
-        print_text(console, result.diagnosis, "diagnosis: ")
-    if result.next_step and not result.error:  # the error suggests the command
-        print_next_command(console, result.render(result.next_step))
-
-
-def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequence[str] = ()) -> None:
-    """Print the findings of `orchestrator check`, blockers first, and then how many hosts have no problems."""
-    if findings:
+    """Print what precedes the error, if there is one. `print_verdict` follows that."""
+    if findings := result.further_findings:
         print_finding_rows(console, findings)
         console.print()
-    console.print(findings_footer(findings, hosts))
+    if findings or result.diagnosis.verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK):
+        console.print(result.footer)
+
+
+def print_verdict(console: Console, result: CheckResult) -> None:
+    diagnosis = result.diagnosis
+    if result.error and not result.error.is_lasting and diagnosis.next_step is None:
+        diagnosis = replace(diagnosis, next_step=result.error.next_step)
+    print_diagnosis(console, diagnosis, result.render)
+
+
+def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> None:
+    console.print()
+    print_rows(console, state_rows(diagnosis.state))
+    console.print()
+    for sentence in diagnosis.sentences:
+        print_text(console, printable(sentence))
+    for condition, step in diagnosis.choices:
+        print_next_command(console, render(step), f"{condition}: ")
+    if diagnosis.next_step and (command := render(diagnosis.next_step)):
+        print_next_command(console, command)
 
 
 def print_finding_rows(console: Console, findings: Iterable[Finding]) -> None:
@@ -68,7 +86,12 @@ def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]
 
 
 def print_error(console: Console, error: OrchestratorError, next_command: str = "", log: str = "") -> None:
-    """Print an error's message and details, the path of the log, and the command to run next."""
+    print_error_text(console, error, log)
+    if next_command or not isinstance(error, UsageError | NotConfirmedError | InterruptedRunError):
+        print_next_command(console, next_command)
+
+
+def print_error_text(console: Console, error: OrchestratorError, log: str = "") -> None:
     first_line, *other_lines = strip_controls(error.message).splitlines() or [""]
     print_text(console, first_line, "error: ", "bold red")
     print_preformatted(console, other_lines)
@@ -77,5 +100,3 @@ def print_error(console: Console, error: OrchestratorError, next_command: str = 
         console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)
     if log:
         console.print(Text(f"log: {log}", style="dim"), soft_wrap=True)
-    if next_command or not isinstance(error, UsageError | NotConfirmedError | InterruptedRunError):
-        print_next_command(console, next_command)

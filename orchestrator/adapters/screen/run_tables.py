@@ -13,7 +13,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from orchestrator.adapters.screen.check_tables import print_stopped_components
+from orchestrator.adapters.screen.check_tables import print_diagnosis, print_stopped_components
 from orchestrator.adapters.screen.layout import (
     print_columns,
     print_heading,
@@ -38,7 +38,6 @@ from orchestrator.core.report.runs import RunList, kept_data_heading, kept_data_
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.errors import suggest_command
 
 _STATE_STYLES = {
     ProgressState.DONE: "green",
@@ -127,10 +126,8 @@ def print_runs(console: Console, runs: RunList) -> None:
         print_heading(console, kept_data_heading(run))
         print_pairs(console, kept_data_lines(run, runs.render))
     print_stopped_components(console, runs.down)
-    if runs.is_recent:
-        console.print()
-        print_next_command(console, runs.render(suggest_command("check")))
-        print_text(console, "checks the cluster's health", " " * 6)
+    if runs.diagnosis:
+        print_diagnosis(console, runs.diagnosis, runs.render)
 
 
 def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text, Text]]:

@@ -16,8 +16,8 @@ from orchestrator.app.backups.take import BackupRequest, take_backup
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rehearsal.local import rehearse
+from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.runs import history
-from orchestrator.app.session import checking
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -28,12 +28,11 @@ from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_er
 from orchestrator.core.backups.inspection import verification_lines
 from orchestrator.core.backups.locations import Location, parse_destination
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.report.findings import findings_footer
 from orchestrator.core.report.fleet import ClusterResult, verdict_for_exit_code
 from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_status import summarize_status
 from orchestrator.core.runs.timeline import find_outage
-from orchestrator.core.text import format_duration, format_size
+from orchestrator.core.text import format_duration, format_size, with_advice
 from orchestrator.errors import (
     HaltedError,
     OrchestratorError,
@@ -125,10 +124,14 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
 
 
 async def _check(_: ClusterTask, session: Session) -> ClusterOutcome:
-    cluster = await session.cluster()
-    preflight = await checking.run_preflight(cluster, None, frozenset(), all_must_answer=False)
-    preflight.require_passed(cluster.inventory, next_step=suggest_command("check"))
-    return ClusterOutcome(findings_footer(preflight.findings, tuple(preflight.observation.facts_by_host)))
+    result = await check_cluster(CheckRequest(), session)
+    if result.error:
+        if result.has_state:
+            result.error.message = with_advice(result.error.message, result.diagnosis.summary)
+        if isinstance(result.error, RefusedError):
+            result.error.next_step = suggest_command("check")
+        raise result.error
+    return ClusterOutcome(f"{result.footer} {result.diagnosis.summary}")
 
 
 async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.app.diagnosis import diagnose_control_plane
 from orchestrator.app.restore.planning import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.runs.execute import run_plan
@@ -15,6 +16,7 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.core.checks.join import check_join, check_join_disk_space, healthy_peers
+from orchestrator.core.diagnosis.findings import needs_diagnosis, with_remedy
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -58,7 +60,8 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     ``etcd`` is a local etcd binary to upload. Raises OrchestratorError if a check blocks or the host is unreachable.
     """
     tool = describe_tool(etcd) if etcd else None
-    cluster = await _restrict_to_participants(cluster, host)
+    whole = cluster
+    cluster = await _restrict_to_participants(whole, host)
     masters = [master.name for master in cluster.inventory.masters]
     preflight = await checking.run_preflight(
         cluster, None, overrides | _RESTORE_ONLY_CHECKS, checking.method_without_tool(cluster)
@@ -71,7 +74,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     )
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     findings = join_findings + _relevant_findings(preflight.findings, masters)
-    refusals.refuse_blocked(findings)
+    findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)
     phases = JoinPlanner(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name(), host, tool).phases()
     copy_bytes = max(
@@ -92,6 +95,21 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
         findings=findings,
         lost=(f"the data of the member on {host}, if it has any: it gets the others' data",),
     )
+
+
+async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
+    """Raise RefusedError for a blocker. The diagnosis says what helps instead, or whether less than a join would."""
+    if not needs_diagnosis(findings):
+        refusals.refuse_blocked(findings)
+        return findings
+    diagnosis = await diagnose_control_plane(cluster)
+    findings = with_remedy(findings, diagnosis)
+    try:
+        refusals.refuse_blocked(findings)
+    except RefusedError as error:
+        error.next_step = diagnosis.next_step
+        raise
+    return findings
 
 
 async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:

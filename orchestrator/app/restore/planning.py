@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.rehearsal.etcd import tool_version
+from orchestrator.app.diagnosis import add_remedy
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
@@ -77,10 +78,12 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     refuse_blocked(preflight.findings, {"snapshot": source.address, "at": source.point})
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
-    (relay, wals), costing = await asyncio.gather(
+    (relay, wals), costing, findings = await asyncio.gather(
         discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
+        add_remedy(cluster, preflight.observation, preflight.findings, source.address),
     )
+    preflight = replace(preflight, findings=findings)
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from asyncio import CancelledError
+from asyncio import CancelledError, gather
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
+from orchestrator.app.diagnosis import diagnose_control_plane
 from orchestrator.app.runs.history import (
     RunState,
     build_run_state,
@@ -35,11 +37,12 @@ WATCH_INTERVAL_S = 5.0
 
 
 async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
-    """Return the state of the run, or of the open run. If none is open, return the recent runs."""
+    """Return the state of the run, or of the open run. If none is open, return the recent runs and a diagnosis."""
     cluster = await session.cluster()
     run_and_plan = await find_run_and_plan(cluster, run)
     if run_and_plan is None:
-        return await list_runs(RECENT_RUN_COUNT, session)
+        runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnose_control_plane(cluster))
+        return replace(runs, diagnosis=diagnosis)
     state, plan = run_and_plan
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
     outage, down = find_outage(plan, merge_events(events, state.events)), await down_in_run(cluster, state, plan)
@@ -68,7 +71,7 @@ async def list_runs(limit: int | None, session: Session) -> RunList:
     cluster = await session.cluster()
     history, down = await read_history(cluster, limit), await down_in_cluster(cluster)
     unreachable, now_s = tuple(sorted(cluster.connections.failures)), cluster.clock.time()
-    return RunList(cluster.inventory.cluster, history, unreachable, down, now_s, bool(limit))
+    return RunList(cluster.inventory.cluster, history, unreachable, down, now_s)
 
 
 async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:

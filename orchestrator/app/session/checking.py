@@ -11,7 +11,6 @@ import shutil
 from dataclasses import dataclass
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks import check_all, lasting_blockers
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.cluster import missing_hook_finding
@@ -20,13 +19,12 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
-from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import StrategyName, ToolFile
 from orchestrator.core.text import pluralize
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import NextStep, RefusedError, UsageError
+from orchestrator.errors import UsageError
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -37,20 +35,6 @@ class PreflightResult:
     findings: tuple[Finding, ...]
     observation: Observation
     snapshot: SnapshotFacts | None
-
-    def require_passed(self, inventory: Inventory, taken_over: str = "", next_step: NextStep | None = None) -> None:
-        """Raise OrchestratorError if an unfinished run has reserved a host, a master is unreachable, or a check blocks.
-
-        The run with the id ``taken_over`` is tolerated. ``next_step`` replaces the command that is suggested for a
-        blocking check.
-        """
-        refuse_claimed(self.observation, taken_over)
-        self.observation.require_reachable(inventory)
-        try:
-            refuse_blocked(self.findings)
-        except RefusedError as error:
-            error.next_step = next_step or error.next_step
-            raise
 
 
 async def run_preflight(

@@ -12,7 +12,6 @@ from orchestrator.core.checks.health import (
     common_revision,
     compare_hashes,
     find_master_with_alarm,
-    serving_masters,
     skipped_comparison_finding,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -25,27 +24,24 @@ from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.kubernetes.registry import parse_key
 
 
-async def examine_health(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], *, compare_data: bool
+async def compare_members(
+    cluster: Cluster, members: Mapping[str, HostFacts], *, even_if_large: bool
 ) -> tuple[Finding, ...]:
-    """Compare the members' data and, if a database is full, report which resources have the most objects.
-
-    Large databases are compared only with ``compare_data``, because hashing blocks a member's writes.
-    """
-    members = serving_masters(
-        {host.name: facts_by_host[host.name] for host in cluster.inventory.masters if host.name in facts_by_host}
-    )
-    full_member = find_master_with_alarm(members, "NOSPACE")
-    findings = (await _report_largest_resources(cluster, full_member),) if full_member else ()
+    """Compare the data of the serving members. No finding means that they agree."""
     if len(members) < 2:
-        return findings
-    if skipped := skipped_comparison_finding(members, is_requested=compare_data):
-        return (*findings, skipped)
+        return ()
+    if skipped := skipped_comparison_finding(members, is_requested=even_if_large):
+        return (skipped,)
     revision = common_revision(members)
     cluster.reporter.note("comparing the members' data")
     # Query one member at a time, because computing a HashKV blocks the member's writes.
     hashes = {host: await query_hash_kv(cluster, facts, revision) for host, facts in members.items()}
-    return (*findings, *compare_hashes(hashes, revision))
+    return tuple(compare_hashes(hashes, revision))
+
+
+async def report_full_database(cluster: Cluster, members: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
+    full_member = find_master_with_alarm(members, "NOSPACE")
+    return (await _report_largest_resources(cluster, full_member),) if full_member else ()
 
 
 async def query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | ResponseError:

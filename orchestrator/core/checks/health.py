@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
@@ -70,27 +70,29 @@ def check_split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Find
         for host, facts in facts_by_host.items()
         if facts.member.config and facts.member.config.member not in listed_names and facts.volume.members_on_disk
     ]
-    remedy = "back up or `salvage` the right one, then restore that on all masters"
     if len(clusters) > 1:
         groups = " | ".join(join_names(hosts) for hosts in clusters.values())
-        yield warn("split-cluster", "", f"the members serve as separate clusters: {groups}", remedy)
+        yield warn("split-cluster", "", f"the members serve as separate clusters: {groups}", "")
     elif members and outside and not any(member.kube_system_uid for member in members.values()):
         what = (
             f"{join_names(list(members))} may be a new, empty cluster: it shows no kube-system, and lacks "
             f"{join_names(outside)}"
         )
-        yield warn("split-cluster", "", what, remedy)
+        yield warn("split-cluster", "", what, "")
 
 
-def etcdctl_command(facts: HostFacts, *arguments: str) -> str:
-    """Return an etcdctl command line for this master's member.
+def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] = ()) -> str:
+    """Return an etcdctl command line for this master's member, or for other ``endpoints``.
 
     The command uses the peer certificate, which is also valid for client authentication.
     """
     etcd = facts.member.config
     assert etcd is not None
     tls = (f"--cacert={etcd.client_tls.ca}", f"--cert={etcd.peer_tls.cert}", f"--key={etcd.peer_tls.key}")
-    options = (f"--endpoints={etcd.client_url}", *(tls if etcd.client_url.startswith("https:") else ()))
+    options = (
+        f"--endpoints={','.join(endpoints) or etcd.client_url}",
+        *(tls if etcd.client_url.startswith("https:") else ()),
+    )
     user = ("--user=root",) if facts.member.live and facts.member.live.requires_user else ()
     program = (*etcdctl_prefix(facts.member.version), facts.member.etcdctl or "etcdctl")
     return shell_line((*program, *options, *user, *arguments))

@@ -16,7 +16,6 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.text import format_size, pluralize, printable
 
-_RESTORE_REMEDY = "restore a snapshot on all masters"
 _BACKUP_AND_RESTORE_REMEDY = "take a backup, and restore it on all masters: the new ones need only empty disks"
 ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
@@ -34,11 +33,11 @@ def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool
     """
     others = [live for name in healthy_peers(facts_by_host, host) if (live := facts_by_host[name].member.live)]
     if len({live.cluster_id for live in others}) > 1:
-        return (block("quorum-missing", "", "the other masters belong to different clusters", _RESTORE_REMEDY),)
+        return (block("quorum-missing", "", "the other masters belong to different clusters", ""),)
     if not others:
-        return (block("quorum-missing", "", "no other member responds with a quorum", _RESTORE_REMEDY),)
+        return (block("quorum-missing", "", "no other member responds with a quorum", ""),)
     if split := next(check_split_cluster({name: facts for name, facts in facts_by_host.items() if name != host}), None):
-        return (block("quorum-missing", "", split.what, _RESTORE_REMEDY),)
+        return (block("quorum-missing", "", split.what, ""),)
     if not any(live.revision for live in others):  # the new member must catch up to this revision
         return (block("quorum-missing", "", "no other member reported its revision in time", "try again"),)
     if conflicting := _conflicting_member(facts_by_host, host, others[0]):
@@ -47,10 +46,10 @@ def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool
     voters = _voters_without(facts_by_host[host], others[0])
     if 2 * len(others) <= voters:
         what = f"{len(others)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
-        return (block("quorum-missing", "", what, _RESTORE_REMEDY),)
+        return (block("quorum-missing", "", what, ""),)
     obstacles = tuple(_check_other_members(facts_by_host, host, aided=aided))
     own = facts_by_host[host].member
-    if own.live and own.has_quorum and own.live.cluster_id == others[0].cluster_id:
+    if own.live and own.has_quorum and (own.cluster_id, own.live.ids) == (others[0].cluster_id, others[0].ids):
         what = f"its member is healthy: it responds at revision {own.revision} and has a quorum"
         return (block("member-healthy", host, what, "name the failed member", can_override=True), *obstacles)
     return (*_check_admission(host, facts_by_host[host], others[0], aided=aided), *obstacles)

@@ -1,4 +1,4 @@
-"""Check which members are down and whether the cluster has a quorum, and suggest what to do about it."""
+"""Check which members are down and whether the cluster has a quorum. `core.diagnosis` adds the remedies."""
 
 from __future__ import annotations
 
@@ -21,10 +21,11 @@ def check_quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *
     unresponsive = [name for name, facts in masters.items() if facts.member.config and facts.member.live is None]
     down = [name for name in unresponsive if name not in fresh]
     healthy = [facts for facts in masters.values() if facts.member.has_quorum]
-    yield from (_new_cluster_finding(name, others_are_healthy=bool(healthy)) for name in fresh)
+    for name in fresh:
+        what = "etcd has started a new, empty cluster here, as on an empty disk: the other masters have the real data"
+        yield warn("new-cluster", name, what, "")
     for name in down:
-        remedy = _member_down_remedy(name, masters[name]) if healthy else ""
-        yield warn("member-down", name, f"etcd does not respond; {_describe_last_write(masters[name])}", remedy)
+        yield warn("member-down", name, f"etcd does not respond; {_describe_last_write(masters[name])}", "")
     if any(facts.member.live and facts.member.live.requires_user for facts in healthy):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
@@ -33,27 +34,8 @@ def check_quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *
         yield _healthy_quorum_finding(
             max(facts.member.revision for facts in healthy), unresponsive, alarms, restores=restores
         )
-    elif unresponsive:
+    elif unresponsive or any(facts.member.live for facts in masters.values()):
         yield _lost_quorum_finding(inventory, [name for name, facts in masters.items() if facts.member.live])
-
-
-def _new_cluster_finding(host: str, *, others_are_healthy: bool) -> Finding:
-    """Return the warning for a member that started on an empty disk and formed a cluster of its own."""
-    what = "etcd has started a new, empty cluster here, as on an empty disk: the other masters have the real data"
-    remedy = "do not use it: `salvage` saves the others' data, if there is no newer backup"
-    if others_are_healthy:
-        remedy = f"replace its data by a copy of the others: `join {host}`"
-    return warn("new-cluster", host, what, remedy)
-
-
-def _member_down_remedy(name: str, facts: HostFacts) -> str:
-    """Return the remedy for a member that is down while the others have a quorum.
-
-    A member that the cluster already knows cannot start on an empty disk, so `join` must replace it.
-    """
-    if not facts.volume.members_on_disk:
-        return f"do not start it: `join {name}` gives it a copy of the others' data"
-    return f"start it; if it does not stay up, `join {name}` replaces its data by a copy of the others"
 
 
 def _describe_last_write(facts: HostFacts) -> str:
@@ -68,7 +50,7 @@ def _healthy_quorum_finding(revision: int, down: list[str], alarms: list[str], *
     what = f"the cluster has a {kind}{without}, at revision {revision}"
     if not restores:
         return Finding(name="quorum-healthy", severity=Severity.INFO, what=what)
-    alternative = f"`join {down[0]}` replaces the member that is down" if down else "for one bad member use `join HOST`"
+    alternative = "`check` says what the member that is down needs" if down else "for one bad member use `join HOST`"
     alternative += "; to get deleted objects back use `recover`"
     return block(
         "quorum-healthy",
@@ -81,12 +63,8 @@ def _healthy_quorum_finding(revision: int, down: list[str], alarms: list[str], *
 
 def _lost_quorum_finding(inventory: Inventory, responding: list[str]) -> Finding:
     members = len(inventory.masters) + len(inventory.left_out)
-    missing = members // 2 + 1 - len(responding)
-    remedy = f"start {pluralize(missing, 'member')} to get the quorum back, or restore a snapshot"
     if not responding:
-        return warn("quorum-lost", "", "no etcd member responds", remedy)
-    if missing <= 0:
-        remedy = "read etcd's logs on these masters for the cause"
+        return warn("quorum-lost", "", "no etcd member responds", "")
     hosts = ", ".join(responding)
     what = f"{len(responding)} of {pluralize(members, 'member')} responding, on {hosts}: there is no quorum"
-    return warn("quorum-lost", "", what, f"{remedy}; `backup` saves what {responding[0]} has")
+    return warn("quorum-lost", "", what, "")

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, end_processes_command
 from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
+from orchestrator.core.hosts.trust import Certificate
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.text import shell_line
 
 _RENEW_REMEDY = "renew them before the restore"
+_NEW_KUBELET_KUBECONFIG = ("kubeadm", "init", "phase", "kubeconfig", "kubelet")
 BAD_CERTIFICATE_REMEDY = "renew the certificate, or copy the file from a backup"
 
 
@@ -52,15 +56,47 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
         hosts = list(dict.fromkeys(host for host, _ in affected))
         (_, path), ends = next(iter(affected.items()))
         summary = f"{path} ({ends})" + (f" and {len(affected) - 1} more" if len(affected) > 1 else "")
-        renewal = shell_line(facts_by_host[hosts[0]].renewal)
-        remedy = (
-            f"on each of these hosts, run `{renewal}`, then restart its control plane" if renewal else _RENEW_REMEDY
-        )
+        remedy = _renewal_remedy(facts_by_host[hosts[0]], {path for _, path in affected})
         if state == "expired":
             finding = block("certificate-expiry", "", f"expired certificates: {summary}", remedy, can_override=True)
         else:
             finding = warn("certificate-expiry", "", f"certificates that expire within 30 days: {summary}", remedy)
         yield on_hosts(finding, hosts)
+
+
+def _renewal_remedy(facts: HostFacts, paths: set[str]) -> str:
+    if not facts.renewal:
+        return _RENEW_REMEDY
+    steps = [f"run `{shell_line(facts.renewal)}`"] if paths - {KUBELET_KUBECONFIG} else []
+    if KUBELET_KUBECONFIG in paths:
+        steps.append(f"replace {KUBELET_KUBECONFIG} with `{shell_line(_NEW_KUBELET_KUBECONFIG)}`")
+    return f"on each of these hosts, {' and '.join(steps)}, then restart what uses them"
+
+
+def expired_certificates(facts: HostFacts, *others: Certificate) -> list[str]:
+    """Return the paths of a host's expired certificates and kubeconfigs."""
+    certificates = (*facts.member.trust.certificates, *facts.needs.certificates, facts.kubelet.certificate, *others)
+    return list(dict.fromkeys(found.path for found in certificates if found and found.state == "expired"))
+
+
+def renewal_command(host: Host, facts: HostFacts, expired: Sequence[str]) -> str:
+    """Return a shell line that renews these files, or else the control plane's among them. Empty if none is known.
+
+    kubeadm renews no CA. It also leaves kubelet's kubeconfig alone, because kubelet normally renews that itself.
+    """
+    if not facts.renewal or any(path.endswith("ca.crt") for path in expired):
+        return ""
+    if set(expired) != {KUBELET_KUBECONFIG}:
+        return f"{shell_line(facts.renewal)} && {end_processes_command(ControlPlaneComponent.API_SERVER, *CONTROLLERS)}"
+    options = ["--node-name", host.node]
+    if server := dict(facts.needs.servers).get(KUBELET_KUBECONFIG):
+        options += ["--control-plane-endpoint", server.removeprefix("https://")]
+    steps = (
+        ("mv", "--backup=numbered", KUBELET_KUBECONFIG, f"{KUBELET_KUBECONFIG}.expired"),
+        (*_NEW_KUBELET_KUBECONFIG, *options),
+        ("systemctl", "restart", host.units.kubelet),
+    )
+    return " && ".join(map(shell_line, steps))
 
 
 def _matches_hostname(names: frozenset[str], host: str) -> bool:

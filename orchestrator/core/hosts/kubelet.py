@@ -89,6 +89,11 @@ class ControlPlaneComponent(StrEnum):
 CONTROLLERS = (ControlPlaneComponent.CONTROLLER_MANAGER, ControlPlaneComponent.SCHEDULER)
 
 
+def end_processes_command(*components: ControlPlaneComponent) -> str:
+    """Return a shell line that ends these components, which kubelet then starts again."""
+    return f'pkill -f "^([^ ]*/)?({"|".join(components)}) "'
+
+
 @dataclass(frozen=True, slots=True)
 class StaticPod:
     """One manifest that kubelet runs, or that an unfinished restore has moved out of kubelet's directory.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from orchestrator.core.text import printable
@@ -31,6 +32,7 @@ _STOPPED = re.compile(r"received signal; shutting down|received \w+ signal, shut
 _RUNNING = re.compile(r"ready to serve client requests")
 _COMPLAINT = re.compile(r'"level":"(?:warn|error)"|level=error|^E\d{4} |^W\d{4} | [EW] \| |Main process exited')
 _SECRETS = (
+    (re.compile(r"(?<=is missing) in '.*"), ""),  # the API server prints a configuration that it cannot decode
     (re.compile(r"&Container\{.*|-----BEGIN .*"), "…"),  # kubelet prints a container with its environment
     (re.compile(r"(?<=://)[^/@\s]+(?=@)"), "…"),
     (
@@ -63,7 +65,7 @@ class LogEnd:
 def parse_log(text: str) -> LogEnd:
     """Parse the end of a container's log file, or the output of `docker logs` or `journalctl -o cat`."""
     lines = [_unwrap(line[:_MAX_LINE_CHARS]) for line in text[-_MAX_LOG_CHARS:].split("\n")]
-    recent = [line for line in lines if not _NOISE.match(line)][-_RECENT_LINES:][::-1]
+    recent = [line for line in _with_reasons(lines) if not _NOISE.match(line)][-_RECENT_LINES:][::-1]
     fatal: list[str] = []
     complaints: list[str] = []
     was_stopped = False
@@ -81,6 +83,15 @@ def parse_log(text: str) -> LogEnd:
         complaints=tuple(map(_quote, complaints)),
         last=_quote(recent[0]) if recent else "",
     )
+
+
+def _with_reasons(lines: list[str]) -> Iterator[str]:
+    """Give an error of several lines its reason, which klog puts first. The further lines can hold a file with keys."""
+    for line, following in zip(lines, (*lines[1:], ""), strict=True):
+        if line.endswith(" err=<"):
+            yield f'{line.removesuffix("<")}"{following.strip()}"'
+        else:
+            yield line
 
 
 def _most_telling(newest_first: list[str]) -> str:

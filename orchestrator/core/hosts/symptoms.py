@@ -1,71 +1,64 @@
-"""The queries with which `check` finds out why a control plane is down or empty, and the parsers for their output."""
+"""The query that finds out why a component does not work on a host, and its parser."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.completion import runtime_unit
 from orchestrator.core.hosts.distro import service_name
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import DOCKER, ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.logs import LogEnd, parse_log
-from orchestrator.core.hosts.network import api_addresses
-from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 
 _NO_LOG = LogEnd()
 _FIRST_WAL_FILE = "0000000000000000-0000000000000000.wal"
-_OTHER_DATABASE = re.compile(r"^([0-9]{1,12}) (/.{1,1000})$", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class WalFiles:
+    """A member's WAL. Times are in seconds since 1970.
+
+    Attributes:
+        is_whole: Whether it starts at its first entry, so that it can be replayed without a database.
+        begun_s: When its oldest file was created; 0 if the filesystem does not say.
+    """
+
+    is_whole: bool
+    begun_s: int
+    written_s: int
 
 
 @dataclass(frozen=True, slots=True)
 class Symptoms:
-    """What a host shows about its member that has no quorum, or else about its API server.
+    """What a host shows about one component. The fields from ``read_only`` on are only for etcd.
 
     Attributes:
-        api_unready: What the API server responds instead of `ok`; None if it is ready or was not examined.
-        oom_kills: The kernel's recent messages about killing etcd or the API server.
-        read_only: The mount point of etcd's data or WAL, if it is read-only.
+        log: What it has logged since its settings and files were last changed.
+        is_log_outdated: Whether it has only logged before that change.
+        existing_files: The files that the log misses, although the host has them.
+        oom_kills: The kernel's recent messages about killing a process.
+        read_only: The mount point of the data or the WAL, if it is read-only.
         is_headless: Whether the database lacks the header of one.
-        has_whole_wal: Whether the WAL starts at its first entry, so that it can be replayed without a database.
-        has_kept_data: Whether an earlier run has set data aside.
+        is_locked: Whether a process holds the database.
     """
 
-    etcd_log: LogEnd = _NO_LOG
-    api_log: LogEnd = _NO_LOG
+    log: LogEnd = _NO_LOG
+    is_log_outdated: bool = False
     kubelet_log: LogEnd = _NO_LOG
     runtime_log: LogEnd = _NO_LOG
-    api_unready: str | None = None
+    existing_files: tuple[str, ...] = ()
     oom_kills: tuple[str, ...] = ()
     read_only: str = ""
+    has_database: bool = False
     is_headless: bool = False
-    has_wal: bool = False
-    has_whole_wal: bool = False
-    has_kept_data: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class EarlierData:
-    """The traces of the data that an empty or new member had before.
-
-    Attributes:
-        unmounted: A configured mount point above etcd's data on which nothing is mounted.
-        created_s: When the member first started, in seconds since 1970; 0 if that is unknown.
-        directory: The most recently written `member` directory that etcd does not use, and ``written_s`` that time.
-        deleted_at: The revision that deleted nearly all keys, of which there were ``keys_before``; 0 if none is known.
-    """
-
-    unmounted: str = ""
-    created_s: int = 0
-    directory: str = ""
-    written_s: int = 0
-    deleted_at: int = 0
-    keys_before: int = 0
+    is_locked: bool = False
+    wal: WalFiles | None = None
 
 
 def pod_of(facts: HostFacts, component: ControlPlaneComponent) -> StaticPod | None:
@@ -73,7 +66,19 @@ def pod_of(facts: HostFacts, component: ControlPlaneComponent) -> StaticPod | No
 
 
 def unit_of(host: Host, component: ControlPlaneComponent) -> str:
-    return service_name(host.units.etcd if component is ControlPlaneComponent.ETCD else host.units.api_server)
+    units = {
+        ControlPlaneComponent.ETCD: host.units.etcd,
+        ControlPlaneComponent.API_SERVER: host.units.api_server,
+        ControlPlaneComponent.CONTROLLER_MANAGER: host.units.controller_manager,
+        ControlPlaneComponent.SCHEDULER: host.units.scheduler,
+    }
+    return service_name(units[component])
+
+
+def is_set_up(host: Host, facts: HostFacts, component: ControlPlaneComponent) -> bool:
+    """Return whether the host has a manifest or a unit for the component."""
+    has_unit = facts.machine.units.get(unit_of(host, component), "not-found") != "not-found"
+    return has_unit or pod_of(facts, component) is not None
 
 
 def stopped_runtime(host: Host, facts: HostFacts) -> str:
@@ -83,8 +88,10 @@ def stopped_runtime(host: Host, facts: HostFacts) -> str:
     return service_name(runtime) if is_down or runtime in facts.machine.hung_runtimes else ""
 
 
-def symptoms_query(host: Host, facts: HostFacts) -> Script | None:
-    """Return the query for a member without a quorum, or else for the API server; None if the host has neither."""
+def symptoms_query(
+    host: Host, facts: HostFacts, component: ControlPlaneComponent, etcd: EtcdConfig | None = None
+) -> Script:
+    """``etcd`` says where to look for etcd's files. For a host without settings, it may be another master's."""
     has_docker = facts.machine.runtimes.get(service_name(DOCKER)) == "active"
     values: dict[str, str | tuple[str, ...]] = {
         "node": host.node,
@@ -92,65 +99,36 @@ def symptoms_query(host: Host, facts: HostFacts) -> Script | None:
         "docker": "yes" if has_docker and DOCKER not in facts.machine.hung_runtimes else "",
         "runtime": stopped_runtime(host, facts),
     }
-    etcd, api = facts.member.config, ControlPlaneComponent.API_SERVER
-    if etcd and not facts.member.has_quorum:
-        values |= {"data": etcd.data, "member": etcd.member_path, "wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
-        values |= _log_source("etcd", host, facts, ControlPlaneComponent.ETCD)
-    elif facts.api.is_installed and (pod_of(facts, api) or unit_of(host, api) in facts.machine.units):
-        values |= {"port": str(facts.api.port), "addresses": api_addresses(host, facts)}
-        values |= _log_source("api", host, facts, api)
+    if pod := pod_of(facts, component):
+        values |= {"namespace": pod.namespace, "pod": pod.name, "container": pod.container}
+        values["settings"] = (pod.path, *pod.files)
     else:
-        return None
+        values |= {"unit": unit_of(host, component), "settings": facts.referenced_files}
+    if etcd:
+        values |= {"data": etcd.data, "member": etcd.member_path, "wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
     return Script(file="observe/symptoms.sh", values=values, timeout_s=timeouts.QUERY_S)
 
 
-def _log_source(name: str, host: Host, facts: HostFacts, component: ControlPlaneComponent) -> dict[str, str]:
-    if pod := pod_of(facts, component):
-        return {f"{name}_namespace": pod.namespace, f"{name}_pod": pod.name, f"{name}_container": pod.container}
-    return {f"{name}_unit": unit_of(host, component)}
-
-
 def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
-    """Parse the output of ``symptoms_query``."""
     return Symptoms(
-        etcd_log=parse_log(facts.get("etcd_log", "")),
-        api_log=parse_log(facts.get("api_log", "")),
+        log=parse_log(facts.get("component_log", "")),
+        is_log_outdated="log_outdated" in facts,
         kubelet_log=parse_log(facts.get("kubelet_log", "")),
         runtime_log=parse_log(facts.get("runtime_log", "")),
-        api_unready=printable(facts["api_unready"][:300]) if "api_unready" in facts else None,
-        oom_kills=tuple(printable(line[:200]) for line in facts.get("oom_kills", "")[-10_000:].splitlines()),
-        read_only=_first_line(facts.get("read_only", "")),
+        existing_files=_lines(facts.get("existing_files", "")),
+        oom_kills=_lines(facts.get("oom_kills", "")),
+        read_only="".join(_lines(facts.get("read_only", ""))[:1]),
+        has_database="database_exists" in facts,
         is_headless="database_headless" in facts,
-        has_wal="first_wal_file" in facts,
-        has_whole_wal=facts.get("first_wal_file", "").strip() == _FIRST_WAL_FILE,
-        has_kept_data=bool(facts.get("kept_data", "").strip()),
+        is_locked="database_locked" in facts,
+        wal=_read_wal(facts["wal_span"]) if "wal_span" in facts else None,
     )
 
 
-def earlier_data_query(facts: HostFacts) -> Script:
-    etcd, live = facts.member.config, facts.member.live
-    assert etcd is not None
-    values = {**client_values(etcd), "data": etcd.data, "member": etcd.member_path, "prefix": facts.api.etcd_prefix}
-    if live and facts.member.has_quorum:
-        # The API server recreates kube-system soon after a deletion, when there are still few other keys.
-        values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
-    return Script(file="observe/earlier_data.sh", values={**values}, timeout_s=timeouts.QUERY_S)
+def _read_wal(text: str) -> WalFiles:
+    first_file, begun, written = (*text[:200].split(), "", "", "")[:3]
+    return WalFiles(first_file == _FIRST_WAL_FILE, to_int(begun[:11]), to_int(written[:11]))
 
 
-def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
-    """Parse the output of ``earlier_data_query``."""
-    others = _OTHER_DATABASE.findall(facts.get("other_databases", "")[:20_000])
-    written_s, directory = max(((int(time), path) for time, path in others if path.isprintable()), default=(0, ""))
-    revision, before, after = (*map(to_int, facts.get("key_drop", "")[:100].split()), 0, 0, 0)[:3]
-    return EarlierData(
-        unmounted=_first_line(facts.get("unmounted", "")),
-        created_s=to_int(facts.get("member_created", "")),
-        directory=directory,
-        written_s=written_s,
-        deleted_at=revision if before > 10 * after else 0,
-        keys_before=before,
-    )
-
-
-def _first_line(text: str) -> str:
-    return printable(text[:1000].strip().partition("\n")[0])
+def _lines(text: str) -> tuple[str, ...]:
+    return tuple(printable(line[:300]) for line in text[-10_000:].splitlines() if line.strip())

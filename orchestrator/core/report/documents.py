@@ -14,6 +14,7 @@ from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
+from orchestrator.core.report.cluster_state import StateEntry
 from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import ProgressState
 from orchestrator.errors import OrchestratorError
@@ -123,7 +124,7 @@ class CheckDocument(Document):
     Attributes:
         ok: Whether the findings are free of blockers.
         hosts: The hosts that were checked.
-        diagnosis: A sentence that describes the state of the cluster.
+        diagnosis: The verdict in words.
     """
 
     kind: Literal["check"] = "check"
@@ -132,6 +133,8 @@ class CheckDocument(Document):
     findings: tuple[Finding, ...]
     diagnosis: str = ""
     next: str = Field("", description="The least destructive command that follows from the diagnosis.")
+    choices: dict[str, str] = Field(default_factory=dict, description="Further commands, by their condition.")
+    state: StateEntry | None = None
 
 
 class SuggestedCommand(Frozen):
@@ -225,6 +228,7 @@ class RunsDocument(Document):
     unreadable: dict[str, str] = Field(default_factory=dict, description="Why a run cannot be read, by its id.")
     silent: tuple[str, ...]
     down: StillDown = Field(default_factory=dict)
+    diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
 
 
 class InitDocument(Document):

@@ -4,34 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.report.documents import CheckDocument
-from orchestrator.core.report.output import Suggesting
 from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
-from orchestrator.errors import NextStep, OrchestratorError
 
 CLUSTER_LABEL = "cluster"
 """The label that replaces the host names if a finding is about the whole cluster."""
-
-
-@dataclass(frozen=True)
-class CheckResult(Suggesting):
-    findings: Sequence[Finding]
-    hosts: Sequence[str] = ()
-    diagnosis: str = ""
-    next_step: NextStep | None = None
-    error: OrchestratorError | None = None
-
-    def document(self) -> CheckDocument:
-        return CheckDocument(
-            ok=all(finding.severity is not Severity.BLOCK for finding in self.findings),
-            hosts=tuple(self.hosts),
-            findings=tuple(self.findings),
-            diagnosis=self.diagnosis,
-            next=self.render(self.next_step) if self.next_step else "",
-        )
 
 
 def group_hosts_by_message(messages: Iterable[tuple[str, str]]) -> dict[str, list[str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.documents import RunEntry, RunsDocument, down_json
 from orchestrator.core.report.output import Suggesting
@@ -67,7 +68,7 @@ class RunList(Suggesting):
     """The runs that the masters have recorded, newest first.
 
     Attributes:
-        is_recent: Whether these are only the last runs, which `status` shows because none is open.
+        diagnosis: Set if these are only the last runs, which `status` shows because none is open.
     """
 
     cluster: str
@@ -75,11 +76,11 @@ class RunList(Suggesting):
     unreachable: Sequence[str] = ()
     down: DownComponents = field(default_factory=dict)
     now_s: float = 0.0
-    is_recent: bool = False
+    diagnosis: Diagnosis | None = None
 
     @property
     def title(self) -> str:
-        heading = f"No run is open. Last runs on {self.cluster}" if self.is_recent else f"Runs on {self.cluster}"
+        heading = f"No run is open. Last runs on {self.cluster}" if self.diagnosis else f"Runs on {self.cluster}"
         return f"{heading}:" if self.history.runs or self.history.unreadable else f"{heading}: none"
 
     def document(self) -> RunsDocument:
@@ -89,6 +90,7 @@ class RunList(Suggesting):
             unreadable=dict(self.history.unreadable),
             silent=tuple(self.unreachable),
             down=down_json(self.down),
+            diagnosis=self.diagnosis.text if self.diagnosis else "",
         )
 
 

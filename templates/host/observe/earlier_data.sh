@@ -1,9 +1,11 @@
-# Looks for the data that an empty or new etcd member had before: on a disk that is not mounted, in a directory that was
+# Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
 # moved away, and in the member's own history. Changes nothing.
-# values: data member prefix [uid] [revision]
+# values: data member prefix [uid] [revision] [cluster_ca] [own_url]
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member serves
+#   cluster_ca the file with the CA of the API server's clients
+#   own_url    the member's peer URL, unless it is etcd's default
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
@@ -18,21 +20,40 @@ unmounted_disks() { # Prints the configured mount points at or above MEMBER on w
     done
 }
 
-# other_databases: prints the time of the last write, and the directory, of each unused database of another cluster.
+contains() { grep -qzaF -e "$2" "$1"; } # FILE TEXT: -z keeps a long run of empty pages from being one line in memory.
+
+# whose DATABASE: prints `ours`, `other` or `unknown`. Kubernetes keeps its CA in ConfigMaps. A database that shows no
+# certificate at all is judged by its list of members.
+whose() {
+    # The last whole line of a certificate is part of its signature.
+    signature=$(grep -E '^[A-Za-z0-9+/]{64}$' "$cluster_ca" 2>/dev/null | tail -n 1)
+    if [ -n "$signature" ] && contains "$1" "$signature"; then
+        echo ours
+    elif [ -n "$signature" ] && contains "$1" '-----BEGIN CERTIFICATE-----'; then
+        echo other
+    elif [ -n "$own_url" ] && contains "$1" "\"$own_url\""; then
+        echo ours
+    else
+        echo unknown
+    fi
+}
+
+# other_databases: prints the time of the last write, the owner and the directory of each unused database.
+# While the member serves, what a run has set aside does not count: it was replaced on purpose.
 # Any user can write to /tmp, so a database counts only if root or the owner of etcd's data owns it.
 other_databases() {
     owner=$(stat -c %u "$data" 2>/dev/null)
     timeout 10 find "$data" "${data%/*}/" /var/lib/etcd* /var/backups /root /home /tmp /var/tmp -xdev -maxdepth 5 \
-        \( -name '*.kr-*' -o -name containerd -o -name docker -o -name kubelet \) -prune -o \
-        -type f -path '*/snap/db' \( -user 0 -o -user "${owner:-0}" \) -print 2>/dev/null | sort -u | head -n 10 |
+        \( -name containerd -o -name docker -o -name kubelet \) -prune -o \
+        -type f -path '*/snap/db' \( -user 0 -o -user "${owner:-0}" \) -print 2>/dev/null | sort -u | head -n 20 |
         while IFS= read -r database; do
+            case $database in *.kr-*) [ -z "$revision" ] || continue ;; esac
             # shellcheck disable=SC3013 # every shell has -ef
             if [ "$database" -ef "$member/snap/db" ] || ! has_database_header "$database"; then continue; fi
             flock -n "$database" true || continue # A second etcd uses it.
-            # -z keeps grep from holding a long run of empty pages in memory as one line.
-            grep -qzaF -e "$prefix/" "$database" || continue
-            if [ -n "$uid" ] && grep -qzaF -e "$uid" "$database"; then continue; fi
-            echo "$(stat -c %Y "$database") ${database%/snap/db}"
+            contains "$database" "$prefix/" || continue
+            if [ -n "$uid" ] && contains "$database" "$uid"; then continue; fi
+            echo "$(stat -c %Y "$database") $(whose "$database") ${database%/snap/db}"
         done
 }
 

@@ -76,7 +76,7 @@ def test_check_reports_diverged_member_and_suggested_command_repairs_it(fresh, l
     assert len(truth.hashes(fresh)) == 1  # every member has applied the write
     change_value(fresh, "master-2", "the-same-everywhere")
     checked = json.loads(laptop.run("check", "-i", fresh.inventory, "--json").out)
-    assert "only master-2 holds different data" in checked["diagnosis"], json.dumps(checked["findings"])
+    assert "On master-2, the data differs" in checked["diagnosis"], json.dumps(checked["findings"])
     joined = laptop.run(*checked["next"].split()[1:], "--confirm", "lab")
     assert joined.code == 0, joined
     assert len(truth.hashes(fresh)) == 1

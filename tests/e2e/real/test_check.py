@@ -14,7 +14,7 @@ def findings(laptop, inventory):
 def test_healthy_cluster_is_fully_checked_and_needs_no_restore(scene, laptop):
     code, document, by_name = findings(laptop, scene.real.inventory)
     assert (code, [name for name, finding in by_name.items() if not finding["checked"]]) == (0, []), document
-    assert document["diagnosis"].startswith("No restore is needed")
+    assert document["state"]["verdict"] == "none", document
 
 
 def test_inventory_pointing_at_manifest_copies_is_refused(scene, laptop):

@@ -14,8 +14,8 @@ from orchestrator.app.session.session import Session
 from orchestrator.cli import exit as ending
 from orchestrator.cli.exit import show
 from orchestrator.cli.main import main
-from orchestrator.core.report.findings import CheckResult
 from orchestrator.errors import RefusedError
+from tests.support.clues import check_result
 from tests.support.next_steps import assert_next_steps
 from tests.support.snapshots import BINARIES
 from tests.unit.cli.typed import commands, needed, takes
@@ -79,6 +79,6 @@ def test_failure_after_result_prints_no_second_document(
     monkeypatch.setattr(sys, "argv", ["orchestrator", "check", "--json"])
     monkeypatch.setattr(ending, "_json_printed", False)
     with pytest.raises(SystemExit) as stop:
-        show(CheckResult((), error=RefusedError("blocked")), Session(), as_json=True)
+        show(check_result((), error=RefusedError("blocked")), Session(), as_json=True)
     assert stop.value.code == 3
     assert json.loads(capsys.readouterr().out)["kind"] == "check"

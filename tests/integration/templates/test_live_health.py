@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.clues import Clues
-from orchestrator.core.checks.diagnosis import Selection, diagnose
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.hosts.queries import parse_http
 from orchestrator.etcd.members import parse_hash_kv
@@ -42,15 +42,13 @@ def test_printed_commands_clear_alarm(host, gateway):
         assert (live.alarms, live.has_quorum, live.revision > 2) == (("NOSPACE",), True, True)
 
         (master,) = builders.masters(1).values()
-        config = replace(master.member.config, client_url=member.client_url)
+        config = replace(master.member.config, client_url=member.client_url, peer_url=member.peer_url)
         all_facts = {master.host: builders.altered(master, live=live, config=config, etcdctl=etcdctl[0])}
         inventory = builders.inventory(1)
         inventory = inventory.model_copy(
             update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
-        subprocess.run(
-            ["sh", "-c", diagnose(inventory, all_facts, (), Selection(), Clues()).command.arguments[-1]], check=True
-        )
+        subprocess.run(["sh", "-c", diagnose(Clues(inventory, all_facts)).next_step.arguments[-1]], check=True)
 
         assert probe(host, member).alarms == ()
         subprocess.run([*etcdctl, "put", "key", "again"], check=True)

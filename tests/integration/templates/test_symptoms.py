@@ -1,5 +1,8 @@
 """What `check` finds on a host whose real etcd is down or has lost its data."""
 
+import json
+import os
+import socket
 import subprocess
 import time
 from dataclasses import replace
@@ -7,22 +10,19 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
-from orchestrator.core.checks.causes import find_etcd_cause
-from orchestrator.core.checks.clues import Clues
-from orchestrator.core.checks.diagnosis import Selection, diagnose
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.hosts.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.hosts.symptoms import (
-    Symptoms,
-    earlier_data_query,
-    read_earlier_data,
     read_symptoms,
     symptoms_query,
 )
-from orchestrator.errors import suggest_command
+from orchestrator.core.hosts.vitals import Peer, read_vitals, vitals_query
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders, snapshots
+from tests.support.clues import clues
 from tests.support.kubernetes_objects import object_bytes
 
 INVENTORY = builders.inventory(1)
@@ -34,7 +34,7 @@ DASH = pytest.mark.parametrize("host", ["dash"], indirect=True)
 def ask(host, query):
     """Run a query with the machine's own directories redirected into the host's root."""
     text = builders.scripts()[query.file].replace("/var/lib/etcd* /var/backups /root /home /tmp /var/tmp", "")
-    for path in ("/var/log/pods", "/etc/fstab", "/etc/systemd"):
+    for path in ("/var/log/pods", "/etc/fstab", "/etc/systemd", "/run "):
         text = text.replace(path, f"{host.root}{path}")
     words, stdin = query_argv_and_stdin(query.command(text))
     result = host._run_shell((*host.shell, *words[words.index("sh") + 1 :]), stdin.decode())
@@ -46,7 +46,7 @@ def master(host, member=None, **changes):
     (facts,) = builders.masters(1).values()
     config = replace(facts.member.config, data=str(host.member.parent), member_path=str(host.member))
     if member:
-        config = replace(config, client_url=member.client_url)
+        config = replace(config, client_url=member.client_url, peer_url=member.peer_url)
         values = volume_values(host.member.parent, host.member, member.peer_url, member.client_url)
         changes["live"] = parse_live_member(host.facts("observe/volume.sh", shared=(), **values))
     return builders.altered(facts, config=config, **changes)
@@ -58,10 +58,14 @@ def fill(member, uid):
         snapshots.put(member, f"/registry/pods/web/{number}", b"x")
 
 
-def diagnosis(host, member):
-    facts = master(host, member)
-    clues = Clues(earlier={facts.host: read_earlier_data(ask(host, earlier_data_query(facts)))}, now_s=time.time())
-    return diagnose(INVENTORY, {facts.host: facts}, (), Selection(), clues)
+def diagnosis(host, member, **changes):
+    facts = master(host, member, **changes)
+    earlier = {facts.host: read_earlier_data(ask(host, earlier_data_query(facts)))}
+    return diagnose(clues({facts.host: facts}, earlier=earlier, now_s=time.time()))
+
+
+def etcd_symptoms(host, facts):
+    return read_symptoms(ask(host, symptoms_query(MASTER, facts, ControlPlaneComponent.ETCD, facts.member.config)))
 
 
 @DASH
@@ -74,7 +78,7 @@ def test_deletion_of_all_keys_is_found_in_the_history(host):
         for _ in range(5):
             snapshots.put(member, "/registry/masterleases/a", b"x")
         fill(member, "new-uid")
-        sentence = diagnosis(host, member).sentence
+        sentence = diagnosis(host, member).text
     assert "21 keys were deleted at revision 23" in sentence
     assert "restore --at 22" in sentence
 
@@ -82,19 +86,23 @@ def test_deletion_of_all_keys_is_found_in_the_history(host):
 @DASH
 def test_moved_data_is_found_and_can_be_moved_back(host):
     (member,), aside = snapshots.members("a"), host.member.with_name("member bak")
+    ca = host.root / "ca.crt"
+    ca.write_text(f"-----BEGIN CERTIFICATE-----\n{'A' * 64}\n")
     with snapshots.running(member, host.member.parent):
         fill(member, "old-uid")
+        snapshots.put(member, "/registry/configmaps/default/kube-root-ca.crt", ca.read_bytes())
     host.member.rename(aside)
     with snapshots.running(member, host.member.parent):
         fill(member, "new-uid")
-        assert diagnosis(host, member).command == suggest_command(
-            "salvage", from_=f"master-1:{aside}", to="salvaged.db"
-        )
+        assert diagnosis(host, member).verdict.source.address == f"master-1:{aside}"
+        assert diagnosis(host, member, client_ca=str(ca)).verdict.source.address == f"master-1:{aside}"
+        ca.write_text(f"{'B' * 64}\n")
+        assert diagnosis(host, member, client_ca=str(ca)).verdict.source is None
 
     subprocess.run(["rm", "-r", host.member], check=True)
-    facts = master(host, members_on_disk=(), data_entries=())
-    earlier = read_earlier_data(ask(host, earlier_data_query(facts)))
-    subprocess.run(["sh", "-c", find_etcd_cause(MASTER, facts, Symptoms(), earlier).command], check=True)
+    subprocess.run(
+        ["sh", "-c", diagnosis(host, member, members_on_disk=(), data_entries=()).verdict.cause.command], check=True
+    )
     with snapshots.running(member, host.member.parent):
         assert master(host, member).member.live.kube_system_uid == "old-uid"
 
@@ -122,16 +130,52 @@ def test_log_of_etcd_on_a_zeroed_database_is_read(host, source):
             path.write_text(text)
     runtimes = {"docker.service": "active"} if source == "docker" else {}
     facts = master(host, pods=() if source == "journal" else (POD,), runtimes=runtimes)
-    symptoms = read_symptoms(ask(host, symptoms_query(MASTER, facts)))
-    assert ("invalid database" in symptoms.etcd_log.fatal, symptoms.is_headless) == (True, True)
+    symptoms = etcd_symptoms(host, facts)
+    assert ("invalid database" in symptoms.log.fatal, symptoms.is_headless) == (True, True)
     assert any(call.startswith("docker") for call in host.calls) == (source == "docker")
 
 
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_log_from_before_a_repair_is_ignored(host, is_repaired):
+    policy = host.root / "policy.yaml"
+    policy.touch()
+    log = host.root / "var/log/pods/kube-system_etcd-master-1_5f/etcd/0.log"
+    log.parent.mkdir(parents=True)
+    log.write_text(f"Error: open {policy}: no such file or directory\n")
+    if is_repaired:
+        os.utime(log, (1000, 1000))
+    symptoms = etcd_symptoms(host, master(host, pods=(POD,)))
+    assert (symptoms.is_log_outdated, not symptoms.log.fatal) == (is_repaired, is_repaired)
+    assert symptoms.existing_files == (str(policy),)
+
+
+def vitals(host, facts, peers=()):
+    query = vitals_query(MASTER, builders.altered(facts, address="127.0.0.1"), peers)
+    paths = {"kubeconfig": str(host.root / "admin.conf"), "kubelet_kubeconfig": str(host.root / "kubelet.conf")}
+    return read_vitals(ask(host, query.model_copy(update={"values": {**query.values, **paths}})))
+
+
 @WITHOUT_APPLETS
-@pytest.mark.parametrize(("response", "is_down"), [("ok", False), ('{"message":"Unauthorized"}', False), ("", True)])
-def test_logs_are_read_only_if_the_api_server_is_down(host, response, is_down):
-    host.program("curl", f"printf %s '{response}'")
-    host.program("journalctl", "")
-    facts = builders.masters(1, quorum=True)["master-1"]
-    symptoms = read_symptoms(ask(host, symptoms_query(MASTER, facts)))
-    assert (symptoms.api_unready is not None, any("journalctl" in call for call in host.calls)) == (is_down, is_down)
+@pytest.mark.parametrize(("response", "is_ready"), [("ok", True), ('{"message":"Unauthorized"}', None), ("", False)])
+def test_api_server_and_its_address_are_tested_apart(host, response, is_ready):
+    host.program("curl", f"case $* in *//127.0.0.1:6443/*) printf %s '{response}' ;; esac")
+    (host.root / "admin.conf").write_text("    server: https://[::1]\n")
+    (host.root / "kubelet.conf").write_text("    server: https://127.0.0.1:6443\n")
+    found = vitals(host, master(host))
+    assert found.is_api_ready is is_ready
+    assert [endpoint.answers for endpoint in found.endpoints] == ([False, True] if response else [])
+
+
+@DASH
+def test_peers_and_leases_are_read_from_real_etcd(host):
+    (member,) = snapshots.members("a")
+    with snapshots.running(member, host.member.parent), socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+        for name, year in (("kube-scheduler", 2020), ("kube-controller-manager", 2120)):
+            lease = {"kind": "Lease", "spec": {"renewTime": f"{year}-01-01T00:00:00Z", "leaseDurationSeconds": 15}}
+            snapshots.put(member, f"/registry/leases/kube-system/{name}", json.dumps(lease).encode())
+        expected = {member.peer_url: True, f"http://127.0.0.1:{port}": False}
+        found = vitals(host, master(host, member, port=port), [Peer(url, "127.0.0.1", True) for url in expected])
+    assert found.peers == expected
+    assert found.leases == {"kube-controller-manager": True, "kube-scheduler": False}

@@ -45,7 +45,6 @@ from orchestrator.core.report.changes import changes_document
 from orchestrator.core.report.documents import (
     error_json,
 )
-from orchestrator.core.report.findings import CheckResult
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.init_result import InitResult
 from orchestrator.core.report.objects import changes_json, counts_json, objects_json
@@ -66,6 +65,7 @@ from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
+from tests.support.clues import check_result
 from tests.support.next_steps import render_after
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
@@ -146,7 +146,7 @@ SAMPLES: dict[str, BaseModel] = {
         (),
         render_after("changes -i prod.yml"),
     ),
-    "check": CheckResult((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)).document(),
+    "check": check_result((block("clock", "master-1", "its clock is wrong", "set it"),), ("master-1",)).document(),
     "error": error_json(RefusedError("a check blocks"), "orchestrator check"),
     "fleet": FleetDocument(action="verify", clusters=(ClusterResult(cluster="a", inventory="a.yml", what="x"),)),
     "init": InitResult("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)).document(),

@@ -20,7 +20,7 @@ from orchestrator.ports import Remote, Reporter
 from tests.support.builders import inventory, scripts
 from tests.support.facts_text import facts_text
 from tests.support.logins import connections
-from tests.unit.core.checks.recorded_logs import ETCD, LOGS
+from tests.unit.core.diagnosis.recorded_logs import ETCD, LOGS
 from tests.unit.distros.recordings import recorded
 
 
@@ -79,7 +79,7 @@ class Crashing:
     """A recorded master whose etcd does not respond, and has logged why."""
 
     async def query(self, command: Command) -> Output:
-        facts = recorded("master") | {"peer_members": "", "etcd_log": LOGS[ETCD, "port-in-use"]}
+        facts = recorded("master") | {"peer_members": "", "component_log": LOGS[ETCD, "port-in-use"]}
         return Output(0, b"" if "backups" in command.argv[0] else facts_text(facts).encode())
 
 
@@ -89,4 +89,4 @@ def test_cause_is_first_among_findings_and_last_on_the_screen() -> None:
     result = asyncio.run(check_cluster(CheckRequest(), Session.on(cluster)))
     assert result.error is not None  # its clock was recorded long ago
     assert "address already in use" in result.findings[0].what
-    assert "address already in use" in result.error.message.splitlines()[-1]
+    assert "address already in use" in result.diagnosis.text

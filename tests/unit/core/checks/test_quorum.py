@@ -1,4 +1,4 @@
-"""Findings about members that are down, the quorum, and the remedies that remain."""
+"""Findings about members that are down, and about the quorum."""
 
 from __future__ import annotations
 
@@ -31,13 +31,12 @@ def with_down(*names: str) -> dict[str, HostFacts]:
     return facts
 
 
-def test_one_member_down_suggests_join() -> None:
+def test_one_member_down_leaves_a_quorum() -> None:
     findings = findings_by_subject(with_down("master-2"))
     assert set(findings) == {"master-2", "quorum-healthy"}
     down, healthy = findings["master-2"], findings["quorum-healthy"]
     assert (down.name, down.severity) == ("member-down", Severity.WARN)
     assert down.what == "etcd does not respond; its data was last written at 2025-12-18T10:02:11Z"
-    assert "`join master-2`" in down.remedy
     assert "quorum without master-2, at revision 51022" in healthy.what
     assert (healthy.severity, healthy.remedy) == (Severity.INFO, "")
 
@@ -58,17 +57,13 @@ def test_host_with_member_down_is_not_counted_as_fine() -> None:
 def test_two_of_three_members_down_lose_quorum() -> None:
     findings = findings_by_subject(with_down("master-1", "master-2"))
     assert set(findings) == {"master-1", "master-2", "quorum-lost"}
-    assert "join" not in findings["master-1"].remedy
     lost = findings["quorum-lost"]
     assert lost.what == "1 of 3 members responding, on master-3: there is no quorum"
-    assert lost.remedy.startswith("start 1 member to get the quorum back, or restore a snapshot")
-    assert "`backup` saves what master-3 has" in lost.remedy
 
 
 def test_all_members_down_lose_quorum() -> None:
     findings = findings_by_subject(with_down("master-1", "master-2", "master-3"))
     assert findings["quorum-lost"].what == "no etcd member responds"
-    assert findings["quorum-lost"].remedy.startswith("start 2 members")
 
 
 def test_member_without_data_is_reported() -> None:

@@ -2,31 +2,31 @@
 
 from __future__ import annotations
 
-from orchestrator.adapters.screen.check_tables import print_error, print_findings
-from orchestrator.core.report.findings import CheckResult
+from orchestrator.adapters.screen.check_tables import print_check, print_error
 from orchestrator.errors import RefusedError, UsageError
+from tests.support.clues import check_result
 from tests.support.screens import Printed
 from tests.unit.core.report.sample_findings import FINDINGS, HOSTS
 
 
 def test_override_is_suggested_once_and_only_if_allowed(printed: Printed) -> None:
-    text = printed(print_findings, FINDINGS, HOSTS, width=200)
+    text = printed(print_check, check_result(FINDINGS, HOSTS), width=200)
     assert text.count("--override quorum-healthy") == 1
     assert text.count("--override other-cluster") == 1
     assert text.count("--override") == 2
 
 
 def test_no_findings(printed: Printed) -> None:
-    assert printed(print_findings, (), HOSTS) == "0 blockers, 0 warnings; 5 of 5 hosts are fine.\n"
-    assert printed(print_findings, (), HOSTS[:1]) == "0 blockers, 0 warnings; 1 of 1 host is fine.\n"
-    assert printed(print_findings, ()) == "0 blockers, 0 warnings.\n"
+    assert printed(print_check, check_result((), HOSTS)) == "0 blockers, 0 warnings; 5 of 5 hosts are fine.\n"
+    assert printed(print_check, check_result((), HOSTS[:1])) == "0 blockers, 0 warnings; 1 of 1 host is fine.\n"
+    assert printed(print_check, check_result(())) == "0 blockers, 0 warnings.\n"
 
 
 def test_json() -> None:
-    document = CheckResult(FINDINGS, HOSTS).document()
+    document = check_result(FINDINGS, HOSTS).document()
     assert (document.format, document.kind, document.ok) == (1, "check", False)
     assert document.findings[0] == FINDINGS[0]
-    assert CheckResult(FINDINGS[3:]).document().ok
+    assert check_result(FINDINGS[3:]).document().ok
 
 
 def test_error_wraps_message_but_not_command(printed: Printed) -> None:

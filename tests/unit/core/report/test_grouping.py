@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.adapters.screen.check_tables import print_findings
+from orchestrator.adapters.screen.check_tables import print_check, print_finding_rows
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status
@@ -20,6 +20,7 @@ from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
+from tests.support.clues import check_result
 from tests.support.next_steps import render_after
 from tests.support.screens import ManualClock, Printed
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
@@ -50,7 +51,7 @@ def finding(host: str, what: str, severity: Severity = Severity.WARN) -> Finding
 
 
 def test_identical_findings_are_grouped(printed: Printed) -> None:
-    text = printed(print_findings, [finding(name, "no response") for name in WORKERS], WORKERS, width=120)
+    text = printed(print_check, check_result([finding(name, "no response") for name in WORKERS], WORKERS), width=120)
     assert len(text.splitlines()) < 8
     assert "worker-3 and 197 more" in text
     assert "0 blockers, 1 warning; 0 of 200 hosts are fine." in text
@@ -58,11 +59,11 @@ def test_identical_findings_are_grouped(printed: Printed) -> None:
 
 def test_warnings_are_truncated_but_blockers_are_not(printed: Printed) -> None:
     warnings = [finding(name, f"{name}: no response") for name in WORKERS]
-    text = printed(print_findings, warnings, width=200)
+    text = printed(print_finding_rows, warnings, width=200)
     assert text.count("no response") == 10
     assert "190 more" in text and "--json shows all" in text
     blockers = [finding(name, f"{name}: no response", Severity.BLOCK) for name in WORKERS]
-    assert printed(print_findings, blockers, width=200).count("no response") == 200
+    assert printed(print_finding_rows, blockers, width=200).count("no response") == 200
 
 
 def test_status_shows_repeated_reason_once(printed: Printed) -> None:

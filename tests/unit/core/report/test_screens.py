@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 from rich.console import Console
 
-from orchestrator.adapters.screen.check_tables import print_findings
+from orchestrator.adapters.screen.check_tables import print_check, print_verdict
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result, print_status
@@ -19,6 +19,7 @@ from orchestrator.core.report.run_status import RunStatus
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.errors import suggest_command
 from tests.support import builders
+from tests.support.clues import check_result
 from tests.support.next_steps import render_after
 from tests.support.screens import ManualClock, assert_golden, text_of
 from tests.unit.core.report import sample_findings, sample_run
@@ -38,7 +39,9 @@ def show_brief(console: Console) -> None:
 
 
 def show_check(console: Console) -> None:
-    print_findings(console, sample_findings.FINDINGS, sample_findings.HOSTS)
+    result = check_result(sample_findings.FINDINGS, sample_findings.HOSTS, render=render_after())
+    print_check(console, result)
+    print_verdict(console, result)
 
 
 def show_status(console: Console) -> None:

@@ -6,33 +6,48 @@ import pytest
 
 from orchestrator.core.backups.catalog import StoredBackup, backups_to_remove, describe_backup, replaced_backup
 from orchestrator.core.checks import check_all
-from orchestrator.core.checks.clues import Clues
-from orchestrator.core.checks.diagnosis import Selection, diagnose, with_causes_first
 from orchestrator.core.checks.health import compare_hashes, skipped_comparison_finding
 from orchestrator.core.checks.join import check_join
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.findings import cause_findings, with_remedy
+from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
-from orchestrator.core.hosts.symptoms import EarlierData, read_symptoms
-from orchestrator.core.hosts.trust import Certificate, Trust
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import read_symptoms
+from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import HashKv, ResponseError
 from tests.support.builders import altered, inventory, masters, snapshot_facts
+from tests.support.clues import ENDPOINT, NOW_S, clues, vitals
 from tests.support.next_steps import render_after
-from tests.unit.core.checks.recorded_logs import API_SERVER, ETCD, LOGS
+from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 
-NOW_S = 1_800_000_000
 BACKUP = "master-1:/var/backups/etcd-prod-1/prod-1-a.db"
 
 
-def diagnosis(facts, *extra_findings, snapshot="", cluster=None, **clues):
-    cluster = cluster or inventory(3 if len(facts) > 1 else 1)
-    findings = (*check_all(cluster, None, facts, frozenset()), *extra_findings)
-    result = diagnose(cluster, facts, findings, Selection(snapshot), Clues(**clues, now_s=NOW_S))
-    line = render_after("check -i i.yml")(result.command) if result.command else ""
-    return result.sentence, line, with_causes_first(findings, result.causes)
+def diagnosis(facts, *comparison, cluster=None, **changes):
+    found = clues(facts, cluster, comparison=comparison, **changes)
+    findings = (*check_all(found.inventory, None, facts, frozenset()), *comparison)
+    result = diagnose(found, findings)
+    line = render_after("check -i i.yml")(result.next_step) if result.next_step else ""
+    return result.text, line, (*cause_findings(result.state), *with_remedy(findings, result))
 
 
-def logged(situation, hosts=("master-1", "master-2", "master-3"), **printed):
-    return {host: read_symptoms({"etcd_log": LOGS[ETCD, situation], **printed}) for host in hosts}
+def logged(situation, hosts=("master-1", "master-2", "master-3"), component=ControlPlaneComponent.ETCD, **printed):
+    log = LOGS.get((ETCD, situation), situation)
+    return {(host, component): read_symptoms({"component_log": log, **printed}) for host in hosts}
+
+
+def with_live(facts, **changes):
+    return altered(facts, live=replace(facts.member.live, **changes))
+
+
+def without_quorum(count=3):
+    return {name: with_live(facts, has_quorum=False) for name, facts in masters(count, quorum=True).items()}
+
+
+def alone(facts, **changes):
+    return with_live(facts, members={facts.member.config.member: (facts.member.config.peer_url,)}, **changes)
 
 
 def backup(uid="old", age_s=7200):
@@ -66,16 +81,20 @@ def hash_findings(*hashes):
 
 
 def test_healthy_cluster_needs_no_restore():
-    assert diagnosis(masters(quorum=True))[0].startswith("No restore is needed: 3 members serve")
+    assert diagnosis(masters(quorum=True))[0].startswith("No restore is needed: 3 members serve, and the")
 
 
-def test_lost_quorum_suggests_salvage_or_restore():
-    assert diagnosis(masters())[1] == "orchestrator salvage -i i.yml --to salvaged.db"
-    assert diagnosis(masters(), snapshot="a.db")[1] == "orchestrator restore -i i.yml --snapshot a.db --at end"
+@pytest.mark.parametrize("log", ["", "stopped", "panic: something new"])
+def test_unknown_cause_never_leads_to_a_restore(log):
+    sentence, command, _ = diagnosis(masters(), symptoms=logged(log), backups={BACKUP: backup()}, snapshot="a.db")
+    assert command.startswith("ssh ")
+    assert ("kubelet and the runtime" in sentence) == (log == "stopped")
 
 
 def test_restore_that_a_blocker_would_refuse_is_not_next():
-    sentence, command, _ = diagnosis(masters(), snapshot="a.db", cluster=inventory(volumes=None))
+    sentence, command, _ = diagnosis(
+        masters(), symptoms=logged("zeroed-database"), snapshot="a.db", cluster=inventory(volumes=None)
+    )
     assert (command, "Resolve the blockers" in sentence) == ("", True)
 
 
@@ -83,30 +102,30 @@ def test_full_disk_needs_no_restore():
     facts = {name: altered(found, data_disk=Disk("/dev/sdb1 /mnt", 4096)) for name, found in masters().items()}
     sentence, command, findings = diagnosis(facts, symptoms=logged("full-disk"), backups={BACKUP: backup()})
     assert "the disk is full" in sentence
-    assert "No restore is needed. Free at least" in sentence
+    assert "No restore is needed" in sentence
     assert "du -xk -d 3 /mnt" in command
     assert findings[0].name == "etcd-down"
-    assert not any("restore" in finding.remedy for finding in findings)
+    assert "Free at least" in next(finding.remedy for finding in findings if finding.name == "quorum-lost")
 
 
 def test_api_server_that_rejects_a_flag_is_no_fault_of_etcd():
-    symptoms = read_symptoms({"api_unready": "", "api_log": LOGS[API_SERVER, "unknown-flag"]})
-    sentence, _, findings = diagnosis(masters(quorum=True), symptoms={"master-2": symptoms})
-    for part in ("unknown flag: --audit-log-maxagee", "etcd is fine", "/manifests/kube-apiserver.yaml"):
+    facts = masters(1, quorum=True)
+    symptoms = logged(LOGS[API_SERVER, "unknown-flag"], facts, ControlPlaneComponent.API_SERVER)
+    sentence, _, findings = diagnosis(facts, symptoms=symptoms, vitals=vitals(facts, is_api_ready=False))
+    for part in ("unknown flag: --audit-log-maxagee", "No restore is needed", "/manifests/kube-apiserver.yaml"):
         assert part in sentence
-    assert ("recover" in sentence, findings[0].name, findings[0].host) == (False, "api-down", "master-2")
+    assert ("recover" in sentence, findings[0].name, findings[0].host) == (False, "api-down", "master-1")
 
 
 def test_invalid_manifest_is_the_cause():
     ignored = warn("static-pod-ignored", "master-1", "etcd.yaml is not YAML", "correct it")
-    sentence, command, findings = diagnosis({"master-1": HostFacts("master-1")}, ignored)
-    assert ("etcd.yaml is not YAML" in sentence, command, findings[0]) == (True, "", ignored)
+    assert "etcd.yaml is not YAML" in diagnosis({"master-1": HostFacts("master-1", faults=(ignored,))})[0]
 
 
 def test_invalid_manifest_of_the_api_server_is_no_fault_of_etcd():
     ignored = warn("static-pod-ignored", "master-1", "kube-apiserver.yaml is not YAML", "correct it")
     facts = {name: altered(found, pods=(), faults=(ignored,)) for name, found in masters(1, quorum=True).items()}
-    assert "kube-apiserver.yaml is not YAML. No restore is needed: etcd is fine" in diagnosis(facts)[0]
+    assert "kube-apiserver.yaml is not YAML" in diagnosis(facts, vitals=vitals(facts, is_api_ready=False))[0]
 
 
 def test_new_address_is_not_blamed_on_dns():
@@ -115,13 +134,13 @@ def test_new_address_is_not_blamed_on_dns():
     config = replace(facts.member.config, peer_url=url, address="10.20.0.99", initial_cluster={"etcd0": url})
     moved = {facts.host: altered(facts, config=config, resolves={"10.20.0.99": ("10.20.0.99",)})}
     sentence, command, findings = diagnosis(moved, symptoms=logged("lost-address", moved))
-    assert sentence.startswith("On master-1, the host no longer has 10.20.0.99")
+    assert "On master-1, the host no longer has 10.20.0.99" in sentence
     assert command.startswith("ssh ")
     assert not any("DNS" in finding.remedy for finding in findings)
 
 
 def test_damaged_databases_are_restored_to_the_end_of_the_wal():
-    symptoms = logged("zeroed-database", first_wal_file="7-9.wal")
+    symptoms = logged("zeroed-database", wal_span=f"7-9.wal 0 {NOW_S}")
     backups = {"older.db": backup(age_s=9000), BACKUP: backup()}
     sentence, command, _ = diagnosis(masters(), symptoms=symptoms, backups=backups)
     assert "On master-1, master-2, master-3, etcd's database /mnt/master-pd/etcd/member/snap/db is damaged" in sentence
@@ -131,9 +150,7 @@ def test_damaged_databases_are_restored_to_the_end_of_the_wal():
 
 @pytest.mark.parametrize(("first", "can_succeed"), [(f"{0:016}-{0:016}.wal", True), ("7-9.wal", False)])
 def test_salvage_is_suggested_only_if_it_can_succeed(first, can_succeed):
-    assert (
-        "salvage" in diagnosis(masters(), symptoms=logged("zeroed-database", first_wal_file=first))[1]
-    ) == can_succeed
+    assert ("salvage" in diagnosis(masters(), symptoms=logged("zeroed-database", wal_span=first))[1]) == can_succeed
 
 
 @pytest.mark.parametrize(("situation", "command"), [("removed", "orchestrator join"), ("port-in-use", "ssh")])
@@ -143,7 +160,7 @@ def test_one_member_is_replaced_only_if_its_data_is_at_fault(situation, command)
 
 
 def test_cluster_that_started_empty_gets_its_old_data_back():
-    earlier = EarlierData(created_s=NOW_S - 250, directory="/var/lib/etcd/member.bak", written_s=NOW_S - 300)
+    earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/var/lib/etcd/member.bak", NOW_S - 300, True),))
     sentence, command, findings = diagnosis(new_cluster(), earlier={"master-1": earlier})
     assert "only 4m old" in sentence
     assert "--from master-1:/var/lib/etcd/member.bak --to" in command
@@ -173,7 +190,7 @@ def test_new_installation_is_not_a_loss():
 def test_member_whose_files_are_gone_is_backed_up_at_once():
     facts = {name: altered(found, members_on_disk=()) for name, found in masters(1, quorum=True).items()}
     sentence, command, _ = diagnosis(facts)
-    assert ("do not restart etcd" in sentence, command) == (True, "orchestrator backup -i i.yml --to .")
+    assert ("Do not restart etcd" in sentence, command) == (True, "orchestrator backup -i i.yml --to .")
 
 
 @pytest.mark.parametrize(
@@ -187,10 +204,103 @@ def test_backup_of_a_replaced_cluster_warns_and_keeps_the_earlier_ones(uid, keys
     assert (backups_to_remove((old, new), max_count=1, max_age_days=None, now_s=NOW_S) == ()) == warns
 
 
-def test_unreachable_master_gives_no_diagnosis():
+def test_one_master_that_is_off_needs_no_restore():
     facts = masters(quorum=True)
     del facts["master-2"]
-    assert diagnosis(facts)[0] == "Unknown: etcd on master-2 could not be examined."
+    sentence, command, _ = diagnosis(facts, cluster=inventory())
+    assert sentence.startswith("No restore is needed: 2 of 3 members serve. Power on or reconnect master-2")
+    assert command == "orchestrator check -i i.yml"
+
+
+@pytest.mark.parametrize("without", [(), ("master-2", "master-3")])
+def test_last_master_has_newer_data_than_the_backup(without):
+    facts = {"master-1": altered(without_quorum()["master-1"], data_written_s=NOW_S)}
+    sentence, command, _ = diagnosis(facts, cluster=inventory().leave_out(without), backups={BACKUP: backup()})
+    assert sentence.startswith("etcd has no quorum")
+    assert ("Power on" in sentence) == (not without)
+    assert "salvage" in command
+
+
+def test_master_that_its_peers_hear_is_not_taken_for_lost():
+    facts = masters(quorum=True)
+    heard = vitals(facts)
+    del facts["master-2"]
+    assert "signs of life" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), vitals=heard)[0]
+
+
+def test_firewall_is_named_with_its_port():
+    facts = masters(quorum=True) | {"master-3": without_quorum()["master-3"]}
+    peers = vitals(facts)["master-1"].peers | {facts["master-3"].member.config.peer_url: False}
+    sentence, command, findings = diagnosis(facts, vitals=vitals(facts, peers=peers))
+    assert "On master-3, port 2380 cannot be reached from master-1, master-2" in sentence
+    assert (findings[0].name, "iptables" in command) == ("peer-port", True)
+
+
+@pytest.mark.parametrize("changes", [{}, {"cluster_id": "1"}])
+def test_master_that_was_restored_alone_joins_the_others(changes):
+    facts = masters(quorum=True)
+    facts["master-1"] = alone(facts["master-1"], ids={"etcd0": "1"}, **changes)
+    assert diagnosis(facts)[1] == "orchestrator join -i i.yml master-1"
+    assert check_join(facts, "master-1", aided=False) == ()
+
+
+def test_masters_that_return_after_a_restore_do_not_outvote_it():
+    facts = masters(quorum=True)
+    facts["master-1"] = altered(alone(facts["master-1"], cluster_id="1", revision=10**9 + 5), bumped_to=10**9)
+    assert diagnosis(facts)[0].startswith("The masters are not one cluster")
+
+
+def test_controllers_with_an_old_login_are_restarted():
+    facts = masters(1, quorum=True)
+    log = "E1227 13:08:01.1 1 leaderelection.go:448] error retrieving resource lock kube-system/x: Unauthorized"
+    stale = vitals(facts, leases=dict.fromkeys(CONTROLLERS, False))
+    assert "pkill" in diagnosis(facts, vitals=stale, symptoms=logged(log, facts, CONTROLLERS[0]))[1]
+
+
+def test_lost_virtual_address_is_not_blamed_on_the_controllers():
+    facts = masters(quorum=True)
+    gone = vitals(facts, endpoints=(replace(ENDPOINT, answers=False),), leases=dict.fromkeys(CONTROLLERS, False))
+    sentence = diagnosis(facts, vitals=gone)[0]
+    assert f"the API server works, but {ENDPOINT.url}" in sentence
+    assert "scheduler" not in sentence
+
+
+def test_failed_queries_are_not_fine():
+    sentence = diagnosis(masters(quorum=True), vitals={})[0]
+    assert ("fine" in sentence, "Not confirmed: the links" in sentence) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("age_s", "is_ours", "expected"), [(90 * 86400, True, BACKUP), (9, None, BACKUP), (9, True, "mv -T")]
+)
+def test_copy_is_moved_back_only_if_it_is_the_newest_of_this_cluster(age_s, is_ours, expected):
+    facts = {"master-1": altered(masters(1)["master-1"], members_on_disk=(), data_entries=())}
+    earlier = {"master-1": EarlierData(copies=(DataCopy("/etcd.bak/member", NOW_S - age_s, is_ours),))}
+    assert expected in diagnosis(facts, earlier=earlier, backups={BACKUP: backup()})[1]
+
+
+def test_another_clusters_data_is_only_mentioned():
+    earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/tmp/x/member", NOW_S, False),))
+    sentence = diagnosis(new_cluster(), earlier={"master-1": earlier})[0]
+    assert ("is fine" in sentence, "/tmp/x/member" in sentence) == (True, True)
+
+
+def test_expired_kubelet_kubeconfig_has_its_own_remedy():
+    needs = StartRequirements((Certificate("/etc/kubernetes/kubelet.conf", "expired", "Jan 1", frozenset()),))
+    facts = {"master-1": altered(masters(1, quorum=True)["master-1"], needs=needs, renewal=("kubeadm", "certs"))}
+    _, command, findings = diagnosis(facts)
+    assert "kubeadm init phase kubeconfig kubelet" in command
+    assert "kubeadm certs" not in f"{command}{findings}"
+
+
+def test_slow_disk_is_not_blamed_on_the_network():
+    symptoms = logged('{"level":"warn","msg":"slow fdatasync","took":"9s"}')
+    assert "is too slow for etcd" in diagnosis(without_quorum(1), symptoms=symptoms)[0]
+
+
+def test_second_damaged_member_of_five_is_removed_before_the_first_joins():
+    facts = masters(5, quorum=True) | dict(list(masters(5).items())[:2])
+    assert "member remove" in diagnosis(facts, symptoms=logged("zeroed-database"))[1]
 
 
 def test_full_database_is_compacted_not_restored():
@@ -249,8 +359,5 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
     assert "may be a new, empty cluster" in check_join(facts, "master-2", aided=False)[0].what
 
 
-def test_members_that_reject_clients_are_not_a_lost_quorum():
-    live = replace(masters(quorum=True)["master-1"].member.live, answers_clients=False, has_quorum=False)
-    assert diagnosis({name: altered(host_facts, live=live) for name, host_facts in masters().items()})[0].startswith(
-        "Unknown"
-    )
+def test_members_that_run_without_a_quorum_keep_their_data():
+    assert "Nothing shows that its data is damaged" in diagnosis(without_quorum())[0]

@@ -5,12 +5,15 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.causes import Outlook, find_api_cause, find_etcd_cause
+from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause
+from orchestrator.core.diagnosis.state import Outlook
+from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import Disk
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.logs import MAX_QUOTE_CHARS, parse_log
-from orchestrator.core.hosts.symptoms import EarlierData, read_symptoms
+from orchestrator.core.hosts.symptoms import read_symptoms
 from tests.support.builders import PODS, UNITS, altered, inventory, masters
-from tests.unit.core.checks.recorded_logs import API_SERVER, ETCD, LOGS
+from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 
 HOST, FACTS = inventory().host("master-1"), masters()["master-1"]
 EXPECTED = {
@@ -19,7 +22,7 @@ EXPECTED = {
     "authorization": ("rejects its settings", "RBCA"),
     "bad-value": ("rejects its flags", "8Gi"),
     "bootstrapped": ("has lost data", "already been bootstrapped"),
-    "cluster-id": ("different clusters", "cluster ID mismatch"),
+    "cluster-id": ("no fatal error", "cluster ID mismatch"),
     "damaged-pages": ("member/snap/db is damaged", "panic: "),
     "damaged-wal": ("WAL is damaged", "crc mismatch"),
     "downgrade": ("this version", "cannot be downgraded"),
@@ -31,7 +34,7 @@ EXPECTED = {
     "lost-address": ("no longer has 192.0.2.11", "cannot assign"),
     "missing-certificate": ("is missing", "peer.crt"),
     "missing-file": ("is missing", "ca.crt"),
-    "no-etcd": ("cannot reach etcd", "deadline exceeded"),
+    "no-etcd": ("etcd was away", "deadline exceeded"),
     "permission": ("lacks a permission", "/var/lib/etcd"),
     "port-in-use": ("another process", "already in use"),
     "read-only": ("is read-only", "read-only file system"),
@@ -47,14 +50,18 @@ def etcd_cause(facts=FACTS, earlier=None, **printed):
     return find_etcd_cause(HOST, facts, read_symptoms(printed), earlier or EarlierData())
 
 
+def api_cause(facts=FACTS, **printed):
+    return find_cause(ControlPlaneComponent.API_SERVER, HOST, facts, read_symptoms(printed))
+
+
 @pytest.mark.parametrize(("program", "situation"), LOGS)
 def test_real_log_names_the_cause(program, situation):
     log = LOGS[program, situation]
     is_api = program == API_SERVER
-    cause = find_api_cause(HOST, FACTS, read_symptoms({"api_log": log})) if is_api else etcd_cause(etcd_log=log)
+    cause = api_cause(component_log=log) if is_api else etcd_cause(component_log=log)
     summary, quote = EXPECTED[situation]
     assert (summary in cause.summary, quote in cause.quote) == (True, True), cause
-    assert bool(cause.remedy) == (cause.outlook in (Outlook.REPAIRABLE, Outlook.UNKNOWN))
+    assert bool(cause.remedy) == (cause.outlook not in (Outlook.REJECTED, Outlook.LOST))
 
 
 @pytest.mark.parametrize("situation", ["zeroed-database", "damaged-pages", "unknown-flag"])
@@ -90,7 +97,7 @@ def test_secrets_are_not_quoted(text):
 
 
 def test_unknown_cause_is_quoted_as_bounded_text():
-    cause = etcd_cause(etcd_log="panic: new \x1b[2J" + " kind" * 5000)
+    cause = etcd_cause(component_log="panic: new \x1b[2J" + " kind" * 5000)
     assert (cause.outlook, cause.quote[:16]) == (Outlook.UNKNOWN, "panic: new ?[2J ")
     assert len(cause.quote) < MAX_QUOTE_CHARS + 10
 
@@ -108,10 +115,10 @@ POD_REFUSED = 'E1227 13:08:01.1 7 pod_workers.go:1324] "Error syncing pod" err="
     ("changes", "printed", "expected"),
     [
         ({"data_disk": Disk("/dev/sdb1 /mnt", 0)}, {}, "the disk is full: /mnt/master-pd/etcd has 0 B free"),
-        ({"free_inodes": 0}, {"etcd_log": LOGS[ETCD, "full-disk"]}, "out of inodes"),
+        ({"free_inodes": 0}, {"component_log": LOGS[ETCD, "full-disk"]}, "out of inodes"),
         ({}, {"read_only": "/mnt\n"}, "/mnt is read-only"),
         ({}, {"database_headless": "yes"}, "snap/db is damaged"),
-        ({"members_on_disk": ()}, {"first_wal_file": "1-2.wal"}, "snap/db is missing"),
+        ({"members_on_disk": ()}, {"wal_span": "1-2.wal"}, "snap/db is missing"),
         ({"missing_certificates": ("/peer.crt",)}, {}, "/peer.crt is missing"),
         ({}, {"oom_kills": "Memory cgroup out of memory: Killed process 7 (etcd)"}, "runs out of memory"),
         (with_kubelet("inactive"), {}, "kublr-kubelet.service is inactive"),
@@ -130,3 +137,44 @@ def test_host_names_the_cause(changes, printed, expected):
 def test_unmounted_disk_is_mounted():
     cause = etcd_cause(altered(FACTS, members_on_disk=()), EarlierData(unmounted="/mnt/master-pd"))
     assert (cause.outlook, cause.command) == (Outlook.REPAIRABLE, "mount /mnt/master-pd")
+
+
+@pytest.mark.parametrize(
+    ("situation", "lasting", "past"),
+    [
+        ("port-in-use", {"listens": range(65536)}, {}),
+        ("full-disk", {"free_inodes": 0}, {}),
+        ("lost-address", {}, {"own_addresses": {"192.0.2.11"}}),
+    ],
+)
+def test_log_is_tested_against_the_host(situation, lasting, past):
+    def outlook(changes):
+        sets = {name: value and frozenset(value) for name, value in changes.items()}
+        return etcd_cause(altered(FACTS, **sets), component_log=LOGS[ETCD, situation]).outlook
+
+    assert (outlook(lasting), outlook(past)) == (Outlook.REPAIRABLE, Outlook.STOPPED)
+
+
+@pytest.mark.parametrize(("port", "remedy"), [(2379, "wait, or restart it"), (2397, "correct its --etcd-servers")])
+def test_api_server_that_missed_etcd_is_corrected_only_if_it_looks_elsewhere(port, remedy):
+    facts = altered(masters(quorum=True)["master-1"], etcd_servers=(f"https://127.0.0.1:{port}",))
+    assert api_cause(facts, component_log=LOGS[API_SERVER, "no-etcd"]).remedy.startswith(remedy)
+
+
+def test_file_that_only_the_host_has_needs_a_volume():
+    log = "Error: loading audit policy file: open /etc/audit.yaml: no such file or directory"
+    facts = altered(FACTS, renewal=("kubeadm",))
+    assert "hostPath volume" in api_cause(facts, component_log=log, existing_files="/etc/audit.yaml").remedy
+    assert "certificates" not in api_cause(facts, component_log=log).remedy
+
+
+def test_only_the_reason_of_an_error_of_several_lines_is_quoted():
+    lines = (
+        'E1227 13:08:01.1 7 run.go:72] "command failed" err=<',
+        "\terror decoding encryption provider configuration: Object 'Kind' is missing in '{secret: hunter2,",
+        "\t  secret: hunter2",
+        " >",
+    )
+    log = parse_log("".join(f"2026-12-27T13:08:01Z stderr F {line}\n" for line in lines))
+    assert log.fatal == "error decoding encryption provider configuration: Object 'Kind' is missing"
+    assert "hunter2" not in str(log)

@@ -1,0 +1,82 @@
+"""Build a cluster's state from what its hosts have reported."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping
+from dataclasses import replace
+
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S, find_data_loss
+from orchestrator.core.diagnosis.members import find_rivals, read_members
+from orchestrator.core.diagnosis.roster import read_roster
+from orchestrator.core.diagnosis.services import read_services
+from orchestrator.core.diagnosis.sources import backup_sources, copy_sources, member_sources, named_source
+from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Data, SourceKind
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.text import format_utc, shell_line
+
+_FRESH_BACKUP_S = 600
+
+
+def assemble_state(clues: Clues) -> ClusterState:
+    roster = read_roster(clues)
+    serving = roster.serving(clues)
+    members = read_members(clues, roster)
+    state = ClusterState(
+        members,
+        read_services(clues, serving),
+        (*copy_sources(clues), *backup_sources(clues, members)),
+        named_source(clues, members),
+        clues.open_run,
+        find_rivals(clues, roster),
+    )
+    if serving:
+        return _with_live_data(state, clues, serving)
+    return _with_move_back(replace(state, sources=(*member_sources(clues, members), *state.sources)), clues)
+
+
+def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, HostFacts]) -> ClusterState:
+    views = [facts.member.live for facts in serving.values() if facts.member.live]
+    alarms = [view.alarms for view in views if view.alarms is not None]
+    age_s = clues.now_s - max(view.kube_system_created_s for view in views)
+    loss, sources = find_data_loss(serving, clues, state.sources) or (None, state.sources)
+    return replace(
+        state,
+        sources=tuple(sources),
+        loss=loss,
+        alarms=frozenset().union(*alarms) if alarms else None,
+        data_agrees=_data_agrees(clues) if len(serving) > 1 else True,
+        has_fresh_backup=any(clues.now_s - backup.taken_at_s < _FRESH_BACKUP_S for backup in clues.backups.values()),
+        young_s=age_s if 0 < age_s < NEW_CLUSTER_S else 0,
+    )
+
+
+def _data_agrees(clues: Clues) -> Answer:
+    if clues.comparison is None:
+        return None
+    if any(finding.checked for finding in clues.comparison):
+        return False
+    return None if clues.comparison else True
+
+
+def _with_move_back(state: ClusterState, clues: Clues) -> ClusterState:
+    """Repair the only member with its moved directory, if that is the newest data.
+
+    A member with peers is never repaired so: on an outdated copy, it would break the promises that it has made to them.
+    """
+    member, *others = state.members
+    source = state.newest_source
+    if others or member.data is not Data.ABSENT or source is None or source.kind is not SourceKind.COPY:
+        return state
+    facts = clues.facts[member.host]
+    directory = source.address.removeprefix(f"{member.host}:")
+    if facts.member.config is None or "member" in facts.volume.data_entries:
+        return state
+    path = facts.member.config.member_path
+    cause = Cause(
+        f"etcd has no data in {path}, but {directory} has this cluster's, of {format_utc(source.written_s)}",
+        "move it back, unless you have a newer backup elsewhere; then check again",
+        f"{shell_line(('mkdir', '-p', posixpath.dirname(path)))} && {shell_line(('mv', '-T', directory, path))}",
+    )
+    return replace(state, members=(replace(member, data=Data.UNKNOWN, fault=cause),))

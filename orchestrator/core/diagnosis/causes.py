@@ -1,0 +1,141 @@
+"""Say why a component does not work on a host, and how to repair that with the least loss.
+
+What the host shows outranks a log. A log outranks circumstances that need not be fatal, such as a nearly full disk.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from orchestrator.core.diagnosis.host_faults import (
+    damaged_database,
+    full_disk,
+    lost_address,
+    missing_file,
+    not_started,
+    oom_kill,
+    read_only,
+)
+from orchestrator.core.diagnosis.hypotheses import explain_message
+from orchestrator.core.diagnosis.state import Cause, Outlook
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import Symptoms, pod_of
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.text import shell_line
+
+_RECENT_COMPLAINTS = 30
+_TELLING = re.compile(r"x509: |tls: expired|flocked by another|Unauthorized|leaderelection lost", re.IGNORECASE)
+_SLOW_DISK = re.compile(r"slow fdatasync|sync duration of|slow disk")
+
+
+def find_etcd_cause(host: Host, facts: HostFacts, symptoms: Symptoms, earlier: EarlierData) -> Cause:
+    """Return why a member does not run."""
+    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
+    certain = _missing_data(subject, earlier) or _unusable_storage(subject) or lost_address(subject)
+    return replace(certain, quote=subject.log.fatal) if certain else _why_down(subject)
+
+
+def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause:
+    """Return why a member that runs and has enough peers does not serve."""
+    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
+    if cause := lost_address(subject) or full_disk(subject) or _slow_disk(subject) or _from_complaints(subject):
+        return cause
+    summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"
+    remedy = "nothing shows that its data is damaged: look at the host's load, disk and firewall, or restart etcd"
+    quote = facts.member.refusal or "".join(subject.log.complaints[:1])
+    return Cause(summary, remedy, "top -b -n 1 | head -n 20", Outlook.UNKNOWN, quote)
+
+
+def find_cause(
+    component: ControlPlaneComponent, host: Host, facts: HostFacts, symptoms: Symptoms, response: str = ""
+) -> Cause:
+    """Return why a component of Kubernetes does not work. One that gives a ``response`` has outlived its last crash."""
+    subject = Subject(component, host, facts, symptoms)
+    if not response:
+        return _why_down(subject)
+    unready = subject.restart(f'{component} runs, but is not ready: "{response}"', "wait a minute, or restart it")
+    return _from_complaints(subject) or replace(unready, outlook=Outlook.UNKNOWN)
+
+
+def find_stopped_kubelet(host: Host, facts: HostFacts) -> Cause | None:
+    """Return why nothing would restart the pods of a host, even if they still run."""
+    component = next(pod.component for pod in facts.pods if pod.component)
+    return not_started(Subject(component, host, facts, Symptoms()))
+
+
+def _why_down(subject: Subject) -> Cause:
+    fatal = subject.log.fatal
+    known = explain_message(subject, fatal)
+    if known and known.outlook is not Outlook.STOPPED:
+        return known
+    if circumstance := full_disk(subject) or missing_file(subject):
+        return replace(circumstance, quote=fatal)
+    if known:
+        return (not_started(subject) if pod_of(subject.facts, subject.component) else None) or known
+    if fatal:
+        remedy = f"no remedy is known; review the last change of {subject.settings}"
+        return Cause(f"{subject.component} exits", remedy, subject.show_settings, Outlook.UNKNOWN, fatal)
+    return oom_kill(subject) or not_started(subject) or _from_complaints(subject) or _without_error(subject)
+
+
+def _missing_data(subject: Subject, earlier: EarlierData) -> Cause | None:
+    etcd = subject.facts.member.config
+    if etcd is None or subject.facts.volume.members_on_disk:
+        return None
+    if earlier.unmounted:
+        mount = shell_line(("mount", earlier.unmounted))
+        return subject.repair(f"etcd's disk {earlier.unmounted} is not mounted", "mount it", mount)
+    if subject.symptoms.wal:
+        return Cause(f"etcd's database {etcd.member_path}/snap/db is missing", outlook=Outlook.LOST)
+    return Cause(f"etcd has no data in {etcd.member_path}", outlook=Outlook.LOST)
+
+
+def _unusable_storage(subject: Subject) -> Cause | None:
+    if subject.symptoms.read_only:  # nothing could replace the data there either
+        return read_only(subject)
+    return damaged_database(subject) if subject.symptoms.is_headless else None
+
+
+def _complaint(subject: Subject, pattern: re.Pattern[str]) -> str:
+    return next(filter(pattern.search, subject.log.complaints[:_RECENT_COMPLAINTS]), "")
+
+
+def _slow_disk(subject: Subject) -> Cause | None:
+    if not (message := _complaint(subject, _SLOW_DISK)):
+        return None
+    remedy = "stop what else uses that disk, or give etcd a faster one"
+    return Cause(f"the disk under {subject.directory} is too slow for etcd", remedy, "vmstat 1 5", quote=message)
+
+
+def _from_complaints(subject: Subject) -> Cause | None:
+    """Most warnings are harmless, so only a few count, and none is evidence against the data."""
+    cause = explain_message(subject, _complaint(subject, _TELLING))
+    return cause if cause and cause.remedy else None
+
+
+def _without_error(subject: Subject) -> Cause:
+    name = subject.component
+    pod = pod_of(subject.facts, name)
+    refusals = [
+        line
+        for line in subject.symptoms.kubelet_log.complaints
+        if pod and f"/{pod.name}-" in line and "Error syncing pod" in line and "CrashLoopBackOff" not in line
+    ]
+    if refusals and not subject.log.last:
+        remedy = f"correct what kubelet names, in {subject.settings} or on the host"
+        return Cause(f"kubelet cannot start {name}", remedy, subject.show_settings, quote=refusals[0])
+    if subject.symptoms.is_log_outdated:
+        return subject.restart(f"{name} has not started since its files were changed", "wait, or restart it")
+    if subject.log.was_stopped:
+        suspects = "kubelet and the runtime, at their probes and cgroup drivers" if pod else "its journal"
+        remedy = f"find out what stops it: look at {suspects}"
+        return Cause(f"{name} was told to stop, and has not failed", remedy, subject.show_journal, Outlook.UNKNOWN)
+    quote = next(iter((*subject.log.complaints, subject.log.last)))
+    state = "does not renew its lease" if name in CONTROLLERS else "is down"
+    summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
+    remedy = f"the cause is not known: if it lasts, read the journal of {subject.unit}"
+    return _slow_disk(subject) or Cause(summary, remedy, subject.show_journal, Outlook.UNKNOWN, quote)

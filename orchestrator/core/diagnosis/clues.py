@@ -1,0 +1,65 @@
+"""What the hosts have reported for a diagnosis."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import Symptoms
+from orchestrator.core.hosts.vitals import Vitals
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.outcome import Output
+
+
+@dataclass(frozen=True, slots=True)
+class Clues:
+    """The answers to all queries, by host. A query that has failed leaves no entry.
+
+    Attributes:
+        unreachable: The failure of each host that has no facts.
+        comparison: What comparing the members' data has found; None if that was not tried.
+        backups: The good backups that were found, by the value of `--snapshot` that names each.
+        snapshot: The value of `--snapshot` that the operator has typed, if any.
+        is_aided: Whether the distribution's agent restores by default.
+    """
+
+    inventory: Inventory
+    facts: Mapping[str, HostFacts]
+    unreachable: Mapping[str, Output] = field(default_factory=dict)
+    vitals: Mapping[str, Vitals] = field(default_factory=dict)
+    symptoms: Mapping[tuple[str, ControlPlaneComponent], Symptoms] = field(default_factory=dict)
+    earlier: Mapping[str, EarlierData] = field(default_factory=dict)
+    comparison: Sequence[Finding] | None = None
+    backups: Mapping[str, StoredBackup] = field(default_factory=dict)
+    snapshot: str = ""
+    is_aided: bool = False
+    now_s: float = 0.0
+
+    @property
+    def master_hosts(self) -> list[Host]:
+        """The masters, with those that the operator has left out."""
+        return [host for host in self.inventory.hosts if host.role in (Role.MASTER, Role.LEFT_OUT)]
+
+    @property
+    def masters(self) -> dict[str, HostFacts]:
+        return {host.name: self.facts[host.name] for host in self.master_hosts if host.name in self.facts}
+
+    @property
+    def open_run(self) -> str:
+        return next((facts.markers.claim.run for facts in self.masters.values() if facts.markers.claim), "")
+
+    def etcd_symptoms(self, host: str) -> Symptoms | None:
+        return self.symptoms.get((host, ControlPlaneComponent.ETCD))
+
+    def with_vitals(self, vitals: Mapping[str, Vitals]) -> Clues:
+        with_etcdctl = {
+            name: replace(known, member=replace(known.member, etcdctl=vitals[name].etcdctl))
+            for name, known in self.facts.items()
+            if name in vitals and vitals[name].etcdctl
+        }
+        return replace(self, facts={**self.facts, **with_etcdctl}, vitals=vitals)

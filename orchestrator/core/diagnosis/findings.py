@@ -1,0 +1,59 @@
+"""Make the findings of the checks agree with the diagnosis."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.state import ClusterState, Data, ServiceKind
+from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.diagnosis.wording import instruction
+from orchestrator.core.model.finding import Finding, warn
+
+_OUTAGE_CHECKS = ("quorum-missing", "split-cluster", "quorum-lost", "new-cluster", "member-down")
+"""The checks that report an outage and leave its remedy to the diagnosis, starting with the most general."""
+
+
+def needs_diagnosis(findings: Sequence[Finding]) -> bool:
+    return any(finding.name in _OUTAGE_CHECKS for finding in findings)
+
+
+def with_remedy(findings: Sequence[Finding], diagnosis: Diagnosis) -> tuple[Finding, ...]:
+    """Give the verdict to the most general finding of an outage."""
+    state = diagnosis.state
+    verdict = diagnosis.verdict
+    first = next((finding for name in _OUTAGE_CHECKS for finding in findings if finding.name == name), None)
+    sentences = [diagnosis.summary]
+    if not (verdict.step is Remedy.RESTORE and state.named):  # that is what the operator is doing
+        sentences.append(instruction(state, verdict))
+    remedy = "" if state.open_run else " ".join(sentences)
+    return tuple(
+        finding.model_copy(update={"remedy": finding.remedy or remedy}) if finding is first else finding
+        for finding in findings
+    )
+
+
+def cause_findings(state: ClusterState) -> Iterator[Finding]:
+    """Yield the causes that no check reports."""
+    if state.open_run:  # a run stops services on purpose
+        return
+    if state.loss:
+        yield state.loss.finding
+    for member in state.members:
+        if (cause := member.fault) is None or not member.configured or member.data is Data.DIVERGED:
+            continue
+        if member.reaches_peers is False:
+            yield warn("peer-port", member.host, cause.what, cause.remedy)
+        elif member.serves:
+            yield warn("data-detached", member.host, cause.what, "take a backup, and do not restart etcd")
+        else:
+            yield warn("etcd-down", member.host, cause.what, cause.remedy)
+    for service in state.services:
+        if (cause := service.fault) is None:
+            continue
+        if service.kind is ServiceKind.API_SERVER:
+            yield warn("api-down", service.host, cause.what, cause.remedy)
+        elif service.kind is ServiceKind.ENDPOINT:
+            yield warn("api-endpoint", service.host, cause.what, cause.remedy)
+        elif service.kind in (ServiceKind.CONTROLLER_MANAGER, ServiceKind.SCHEDULER):
+            yield warn("controller-down", service.host, cause.what, cause.remedy)

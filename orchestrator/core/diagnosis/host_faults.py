@@ -1,0 +1,121 @@
+"""The faults that a host shows by itself, without a log."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+
+from orchestrator.core.checks.volume import WAL_BYTES
+from orchestrator.core.diagnosis.state import Cause, Outlook
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.network import is_address, is_loopback, url_host
+from orchestrator.core.hosts.symptoms import pod_of, stopped_runtime
+from orchestrator.core.text import format_size, join_names, shell_line
+
+_COMM_CHARS = 15
+"""The kernel cuts the name of a process to this length."""
+
+
+def damaged_database(subject: Subject) -> Cause:
+    assert subject.facts.member.config is not None
+    return Cause(f"etcd's database {subject.facts.member.config.member_path}/snap/db is damaged", outlook=Outlook.LOST)
+
+
+def read_only(subject: Subject) -> Cause:
+    remedy = "look for disk errors in `dmesg`, repair the filesystem with `fsck`, and mount it read-write"
+    where = subject.symptoms.read_only
+    if not where:  # the host can write there, but the container or the unit cannot
+        remedy = f"give it a writable directory in {subject.settings}, or mount the disk read-write"
+    command = "dmesg | tail -n 40" if where else subject.show_settings
+    return subject.repair(f"{where or f'the filesystem of {subject.component}'} is read-only", remedy, command)
+
+
+def lost_address(subject: Subject) -> Cause | None:
+    etcd, own = subject.facts.member.config, subject.facts.machine.own_addresses
+    if etcd is None or not own:
+        return None
+    # The inventory's address may be that of a NAT gateway, which a member can advertise but not listen on.
+    used = (etcd.address, etcd.client_address, *({url_host(etcd.peer_url)} - {subject.host.address}))
+    lost = [address for address in used if is_address(address) and not is_loopback(address) and address not in own]
+    return address_cause(subject, lost[0]) if lost else None
+
+
+def address_cause(subject: Subject, address: str) -> Cause:
+    own = join_names(sorted(other for other in subject.facts.machine.own_addresses if not is_loopback(other)))
+    remedy = (
+        f"give the host {address} again; or else change it in {subject.settings}, in the certificates"
+        f"{' (`kubeadm init phase certs`)' if subject.facts.renewal else ''} and with `etcdctl member update`"
+    )
+    summary = f"the host no longer has {address}, which {subject.component} uses" + (f" (it has {own})" if own else "")
+    return subject.repair(summary, remedy, subject.show_settings)
+
+
+def full_disk(subject: Subject, *, is_logged: bool = False) -> Cause | None:
+    """Report a full disk, even if no log does: the fatal line often finds no space either."""
+    volume, etcd = subject.facts.volume, subject.facts.member.config
+    disks = [(subject.host.paths.state, subject.facts.machine.state_disk)]
+    if etcd and subject.is_etcd:
+        disks = [(etcd.data, volume.data_disk), (etcd.wal_dir, volume.wal_disk)]
+    needed = WAL_BYTES if is_logged else 1 << 20
+    for path, disk in disks:
+        if disk and disk.free_bytes < needed:
+            mount_point = shlex.quote(disk.device.partition(" ")[2] or path)
+            summary = f"the disk is full: {path} has {format_size(disk.free_bytes)} free"
+            remedy = f"free at least {format_size(WAL_BYTES)} there, but delete none of etcd's files"
+            return subject.repair(summary, remedy, f"du -xk -d 3 {mount_point} | sort -n | tail -n 20")
+    if subject.is_etcd and volume.free_inodes is not None and volume.free_inodes < (100 if is_logged else 1):
+        summary = f"the disk is out of inodes: {subject.directory} has {volume.free_inodes} free"
+        command = shell_line(("df", "-i", subject.directory))
+        return subject.repair(summary, "delete unneeded files there, but none of etcd's", command)
+    return None
+
+
+def missing_file(subject: Subject) -> Cause | None:
+    pod, facts = pod_of(subject.facts, subject.component), subject.facts
+    missing = [path for path in facts.needs.missing_files if pod and path in pod.files]
+    if subject.is_etcd:
+        missing += [path for path in facts.member.missing_certificates if path]
+    if missing:
+        remedy = file_remedy(subject, is_certificate=missing[0].endswith((".crt", ".key")))
+        return subject.repair(f"{missing[0]} is missing", remedy, subject.show_settings)
+    if images := [image for image in facts.needs.missing_images if pod and image in pod.images]:
+        remedy = f"pull it, or correct its name in {subject.settings}"
+        return subject.repair(f"the image {images[0]} is not on the host", remedy, subject.show_settings)
+    return None
+
+
+def file_remedy(subject: Subject, *, is_certificate: bool) -> str:
+    tool = "; `kubeadm init phase certs` makes new certificates" if subject.facts.renewal and is_certificate else ""
+    return f"correct the path in {subject.settings}, or bring the file back, for example with `put-back`{tool}"
+
+
+def oom_kill(subject: Subject) -> Cause | None:
+    kills = [line for line in subject.symptoms.oom_kills if f"({subject.component[:_COMM_CHARS]})" in line]
+    return replace(out_of_memory(subject), quote=kills[-1]) if kills and not subject.log.was_stopped else None
+
+
+def out_of_memory(subject: Subject) -> Cause:
+    remedy = f"free or add memory, or raise the limit in {subject.settings}"
+    return subject.repair(f"{subject.component} runs out of memory", remedy, "free -m")
+
+
+def not_started(subject: Subject) -> Cause | None:
+    """Blame the runtime, kubelet or the component's own unit, if that is down."""
+    is_pod = pod_of(subject.facts, subject.component) is not None
+    if is_pod and (unit := stopped_runtime(subject.host, subject.facts)):
+        state, log = subject.facts.machine.runtimes.get(unit, "active"), subject.symptoms.runtime_log
+        state = "hung" if state == "active" else state
+    else:
+        unit, log = subject.unit, subject.symptoms.kubelet_log if is_pod else subject.log
+        state = subject.facts.machine.units.get(unit, "active")
+    if state in ("active", "not-found"):
+        return None
+    if log.fatal or state == "activating":
+        command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", unit))
+        outlook = Outlook.REPAIRABLE if is_pod else Outlook.UNKNOWN
+        return Cause(f"{unit} does not stay up", "correct what its log names", command, outlook, log.fatal or log.last)
+    command = shell_line(("systemctl", "restart", unit))
+    if state == "masked":
+        command = f"{shell_line(('systemctl', 'unmask', unit))} && {command}"
+    quote = "".join(log.complaints[:1]) if state == "failed" else ""
+    return Cause(f"{unit} is {state}", "start it", command, Outlook.STOPPED, quote)

@@ -1,0 +1,199 @@
+"""Read a log's message as a hypothesis, and test it against the host before it becomes a cause.
+
+The messages are from etcd 3.4 to 3.6 (server/etcdmain, server/etcdserver, server/storage), bbolt, raft and Kubernetes
+1.34 (cmd/kube-apiserver).
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from orchestrator.core.checks.trust import expired_certificates
+from orchestrator.core.diagnosis.host_faults import (
+    address_cause,
+    damaged_database,
+    file_remedy,
+    full_disk,
+    out_of_memory,
+    read_only,
+)
+from orchestrator.core.diagnosis.state import Cause, Outlook
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import CONTROLLERS
+from orchestrator.core.hosts.network import url_host, url_port, url_ports
+from orchestrator.core.hosts.symptoms import pod_of
+from orchestrator.core.text import shell_line
+
+
+def explain_message(subject: Subject, message: str) -> Cause | None:
+    """Explain a message. The host's faults come first, because etcd reports them as a failure to open its data."""
+    readers = (_host_fault, _data_fault, _file_fault, _connection_fault, _settings_fault)
+    cause = next(filter(None, (read(subject, message) for read in readers)), None)
+    return cause and replace(cause, quote=message)
+
+
+def _refuted(subject: Subject, past: str, otherwise: str) -> Cause:
+    """Advise a restart. The test may have missed something, so also say where to look if that does not help."""
+    summary = f"{subject.component} has failed because {past}, which is no longer so"
+    return subject.restart(summary, f"wait, or restart it; if it fails in the same way, {otherwise}")
+
+
+def _says(message: str, pattern: str) -> bool:
+    return re.search(pattern, message, re.IGNORECASE) is not None
+
+
+def _host_fault(subject: Subject, message: str) -> Cause | None:
+    name = subject.component
+    if _says(message, "no space left|disk quota exceeded"):
+        otherwise = "look for a quota, or for another full disk"
+        return full_disk(subject, is_logged=True) or _refuted(subject, "the disk was full", otherwise)
+    if _says(message, "read-only file system"):
+        return read_only(subject)
+    if _says(message, "out of memory|cannot allocate memory|OOM killer|oom-kill"):
+        return out_of_memory(subject)
+    if _says(message, "cannot assign requested address"):
+        address = re.search(r"listen tcp\d? \[?([0-9a-f.:]+?)\]?:\d+: ", message)
+        if address and address[1] in subject.facts.machine.own_addresses:
+            return _refuted(subject, f"the host lacked {address[1]}", f"review {subject.settings}")
+        return address_cause(subject, address[1] if address else "an address")
+    if _says(message, "address already in use|file already locked|flocked by another"):
+        return _occupied(subject, message)
+    if _says(message, "permission denied|operation not permitted|error listing data dir"):
+        remedy = "give that path back to its user with `chown` and `chmod`, or with `restorecon` under SELinux"
+        command = shell_line(("ls", "-lR", subject.directory)) if subject.is_etcd else subject.show_settings
+        return subject.repair(f"{name} lacks a permission", remedy, command)
+    if _says(message, "too many open files"):
+        return subject.repair(f"{name} may open too few files", "raise LimitNOFILE", subject.show_settings)
+    if _says(message, "input/output error|structure needs cleaning"):
+        remedy = "copy what is readable, then repair or replace the disk"
+        return Cause(f"the disk of {name} is failing", remedy, "dmesg | tail -n 40", Outlook.UNKNOWN)
+    return None
+
+
+def _occupied(subject: Subject, message: str) -> Cause:
+    etcd = subject.facts.member.config
+    own = [url_port(etcd.peer_url), url_port(etcd.client_url)] if etcd and subject.is_etcd else [subject.facts.api.port]
+    ports = [*map(int, re.findall(r":(\d{1,5}): bind", message))] or own
+    if subject.facts.machine.listens.isdisjoint(ports) and not subject.symptoms.is_locked:
+        return _refuted(subject, "another process had its port or files", f"look for a double in {subject.settings}")
+    command = shell_line(("ss", "-ltnp", " or ".join(f"sport = :{port}" for port in ports)))
+    return subject.repair(
+        f"another process has the port or the files of {subject.component}", "stop that process", command
+    )
+
+
+_REJECTED_DATA = (
+    ("permanently removed", "the member was removed from the cluster"),
+    ("already been bootstrapped|tocommit.*out of range", "the member has lost data that its peers know it had"),
+    ("data inconsistency|corruption check", "the member's data differs from that of its peers"),
+    (
+        r"recover v3 backend|database snapshot file|snapshot file doesn't exist|does not match with snapshot|"
+        r"of the backend is missing|older than snapshot|\bsnap: ",
+        "etcd's database or snapshot file in {member} does not match its WAL",
+    ),
+    (r"\bwal(pb)?: |(read|open|repair) wal|crc mismatch|state\.commit.*out of range", "etcd's WAL is damaged"),
+)
+_DAMAGED_DATABASE = (
+    r"invalid database|checksum error|open (database|backend)|freepages|invalid (freelist )?page|page \d+|"
+    r"page expected|file size too small|fatal error: fault|unmarshal mvccpb|restore mvcc|keyIndex|revision pair|bbolt"
+)
+
+
+def _data_fault(subject: Subject, message: str) -> Cause | None:
+    etcd = subject.facts.member.config
+    if etcd is None or not subject.is_etcd:
+        return None
+    if summary := next((summary for pattern, summary in _REJECTED_DATA if _says(message, pattern)), ""):
+        return Cause(summary.format(member=etcd.member_path), outlook=Outlook.REJECTED)
+    return damaged_database(subject) if _says(message, _DAMAGED_DATABASE) else None
+
+
+def _file_fault(subject: Subject, message: str) -> Cause | None:
+    """Take a file that exists to be hidden from the pod: had it appeared later, the message would be outdated."""
+    name = subject.component
+    if not _says(message, "no such file|Failed (at step|to locate|to exec)"):
+        return None
+    if path := next((path for path in subject.symptoms.existing_files if path in message), ""):
+        way = "add a hostPath volume and its volumeMount" if pod_of(subject.facts, name) else "make it visible"
+        summary = f"{path} exists on the host, but is not mounted for {name}"
+        return subject.repair(summary, f"{way} in {subject.settings}", subject.show_settings)
+    remedy = file_remedy(subject, is_certificate=_says(message, r"\.(crt|key)\b"))
+    return subject.repair(f"a file of {name} is missing", remedy, subject.show_settings)
+
+
+def _connection_fault(subject: Subject, message: str) -> Cause | None:
+    name = subject.component
+    if name in CONTROLLERS and _says(message, "Unauthorized|provide credentials"):
+        remedy = "restart it, so that it reads its kubeconfig again; if that does not help, renew that file"
+        return subject.restart(f"the API server rejects the login with which {name} has started", remedy)
+    if _says(message, "has expired|expired certificate|not yet valid"):
+        if expired_certificates(subject.facts) or "openssl" in subject.facts.machine.missing_tools:
+            return subject.repair("a certificate is not valid", "check the clock, or renew it", subject.show_settings)
+        return _refuted(subject, "a certificate was not valid", "check the clocks, and the certificates of its peers")
+    if name in CONTROLLERS and _says(message, "leaderelection lost|connection refused"):
+        return _refuted(subject, "the API server was away", "check the address in its kubeconfig")
+    if subject.is_etcd:
+        return None
+    if _says(message, "storage factory|creating leases|storage backend|^(Error: )?context deadline exceeded$"):
+        if any(_says(complaint, "x509: |tls: ") for complaint in subject.log.complaints):
+            remedy = f"correct its certificates for etcd in {subject.settings}"
+            return subject.repair(f"etcd and {name} do not trust each other", remedy, subject.show_settings)
+        if _names_serving_etcd(subject.facts):
+            return _refuted(subject, "etcd was away", "look for a firewall between them")
+        remedy = f"correct its --etcd-servers in {subject.settings}"
+        return subject.repair(f"{name} cannot reach etcd", remedy, subject.show_settings)
+    return None
+
+
+def _names_serving_etcd(facts: HostFacts) -> bool:
+    """On a host without a member, the check `etcd-servers` compares the API server's flag with the masters."""
+    etcd = facts.member.config
+    if etcd is None or facts.member.live is None:
+        return True
+    own_hosts = {"localhost", url_host(etcd.client_url), *facts.machine.own_addresses}
+    own_ports = etcd.client_ports | {url_port(etcd.client_url)}
+    return any(
+        url in facts.member.live.client_urls
+        or (url_ports(url) & own_ports and any(f"/{host}:" in url for host in own_hosts))
+        for url in facts.api.etcd_servers
+    )
+
+
+def _settings_fault(subject: Subject, message: str) -> Cause | None:
+    name = subject.component
+    settings = subject.settings
+    faults = (
+        (
+            "downgrade|storage schema|v2store content|incompatible with current",
+            f"this version of {name} cannot run on the data",
+            f"go back to the version that ran before, in {settings}",
+        ),
+        (
+            'unknown (shorthand )?flag|flag provided but|flag needs an|invalid (argument|(boolean )?value) "|'
+            "verify(ing)? flags|feature gate|conflicting environment",
+            f"{name} rejects its flags",
+            f"correct them in {settings}",
+        ),
+        (
+            r"encryption|transformer|\.providers\[",
+            f"{name} cannot use its encryption keys",
+            f"correct the file named in {settings}",
+        ),
+        (
+            r"x509: |tls: |\bPEM\b|valid RSA or ECDSA",
+            "a certificate or key is unusable",
+            file_remedy(subject, is_certificate=True),
+        ),
+        (
+            r"(?<![\w-])--[a-z]+|admission|authorization-mode|(unsupported|invalid) value|local name|"
+            "validating peerURLs|config(uration)? file|policy file",
+            f"{name} rejects its settings",
+            f"correct them in {settings}",
+        ),
+    )
+    for pattern, summary, remedy in faults:
+        if _says(message, pattern):
+            return subject.repair(summary, remedy, subject.show_settings)
+    return None

@@ -1,0 +1,69 @@
+"""Choose the queries of a diagnosis. Logs and disks are searched only where something does not work."""
+
+from __future__ import annotations
+
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.links import peers_of
+from orchestrator.core.diagnosis.lost_data import may_be_new
+from orchestrator.core.diagnosis.roster import read_roster
+from orchestrator.core.diagnosis.services import COMPONENTS
+from orchestrator.core.diagnosis.state import ClusterState, Data
+from orchestrator.core.hosts.earlier_data import earlier_data_query
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import symptoms_query
+from orchestrator.core.hosts.vitals import vitals_query
+from orchestrator.core.model.call import Script
+
+ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
+
+
+def vitals_queries(clues: Clues) -> dict[str, Script]:
+    roster = read_roster(clues)
+    is_degraded = 0 < len(roster.serving(clues)) < len(roster.keys)
+    return {
+        host.name: vitals_query(host, facts, peers_of(host.name, clues, roster), finds_etcdctl=is_degraded)
+        for host in clues.inventory.hosts_to_stop
+        if (facts := clues.facts.get(host.name))
+    }
+
+
+def member_queries(clues: Clues) -> ComponentQueries:
+    usual = next((facts.member.config for facts in clues.masters.values() if facts.member.config), None)
+    etcd = ControlPlaneComponent.ETCD
+    return {
+        (name, etcd): symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config or usual)
+        for name, facts in clues.masters.items()
+        if usual and not facts.member.has_quorum
+    }
+
+
+def earlier_data_queries(clues: Clues) -> dict[str, Script]:
+    serving = read_roster(clues).serving(clues)
+
+    def is_needed(facts: HostFacts) -> bool:
+        if facts.member.live:
+            return facts.host in serving and may_be_new(facts, clues.now_s)
+        return not facts.volume.members_on_disk or not (serving or clues.snapshot)
+
+    return {
+        name: earlier_data_query(facts)
+        for name, facts in clues.masters.items()
+        if facts.member.config and is_needed(facts)
+    }
+
+
+def service_queries(clues: Clues, state: ClusterState) -> ComponentQueries:
+    down = [(part.host, COMPONENTS[part.kind]) for part in state.services if part.fault and part.kind in COMPONENTS]
+    return {
+        (name, component): symptoms_query(clues.inventory.host(name), clues.facts[name], component)
+        for name, component in down
+    }
+
+
+def may_need_backup(clues: Clues, state: ClusterState) -> bool:
+    if not state.has_quorum:
+        return bool(clues.masters) and not clues.snapshot
+    return state.data_agrees is False or any(
+        member.host in clues.earlier or member.data is Data.ABSENT for member in state.serving
+    )

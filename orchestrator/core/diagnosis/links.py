@@ -1,0 +1,88 @@
+"""Which member reaches which other member's peer port."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.roster import Roster
+from orchestrator.core.diagnosis.state import Answer, Cause
+from orchestrator.core.hosts.network import url_host, url_port
+from orchestrator.core.hosts.vitals import Peer
+from orchestrator.core.text import join_names
+
+_SHOW_FIREWALL = "iptables -S; nft list ruleset; ip route"
+
+
+def listens(clues: Clues, host: str) -> bool:
+    facts = clues.facts.get(host)
+    if facts is None or facts.member.config is None:
+        return False
+    return facts.member.live is not None or url_port(facts.member.config.peer_url) in facts.machine.listens
+
+
+def is_running(clues: Clues, host: str) -> bool:
+    """Count a member that does not respond: it can hang, and a firewall can cut it off even from its own host."""
+    member = clues.facts[host].member
+    symptoms = clues.etcd_symptoms(host)
+    holds_data = symptoms is not None and symptoms.is_locked and not symptoms.log.fatal
+    return member.live is not None or member.started_new_cluster or (holds_data and listens(clues, host))
+
+
+def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
+    """Return the members that a master is to try. Those that are known to be down would only cost time."""
+    etcd = clues.facts[host].member.config
+    if etcd is None:
+        return []
+    peers = []
+    for name, url in roster.peer_urls(clues).items():
+        is_unseen = name not in clues.facts or clues.facts[name].member.config is None
+        if name != host and (is_unseen or listens(clues, name)):
+            peers.append(Peer(url, etcd.aliases.get(url_host(url), url_host(url)), is_expected=not is_unseen))
+    return peers
+
+
+class Links:
+    """The results of those tries."""
+
+    def __init__(self, clues: Clues, roster: Roster) -> None:
+        self._clues = clues
+        self._urls = roster.peer_urls(clues)
+        running = [
+            name
+            for name in clues.masters
+            if name in self._urls and name not in roster.outsiders and is_running(clues, name)
+        ]
+        pairs = [(origin, target) for origin in running for target in running if origin != target]
+        self._running = running
+        self._answers = {pair: self._reaches(*pair) for pair in pairs}
+
+    def _reaches(self, origin: str, target: str) -> Answer:
+        vitals = self._clues.vitals.get(origin)
+        return vitals.peers.get(self._urls.get(target, "")) if vitals else None
+
+    def is_heard(self, host: str) -> Answer:
+        answers = {self._reaches(origin, host) for origin in self._clues.masters} - {None}
+        return any(answers) if answers else None
+
+    def reaches_peers(self, host: str) -> Answer:
+        answers = [answer for pair, answer in self._answers.items() if host in pair]
+        if False in answers:
+            return False
+        return True if host in self._running and all(answers) else None
+
+    def fault_of(self, host: str) -> Cause | None:
+        """Blame each broken link on the end that has more of them, or else on the one that is called."""
+        broken = [pair for pair, answer in self._answers.items() if answer is False]
+        counts = Counter(name for pair in broken for name in pair)
+        origins = [origin for origin, target in broken if target == host and counts[host] >= counts[origin]]
+        targets = [target for origin, target in broken if origin == host and counts[host] > counts[target]]
+        clauses = []
+        if origins:
+            clauses.append(f"port {url_port(self._urls[host])} cannot be reached from {join_names(origins)}")
+        if targets:
+            clauses.append(f"etcd cannot reach port {url_port(self._urls[targets[0]])} of {join_names(targets)}")
+        if not clauses:
+            return None
+        remedy = "open that port in the firewalls and security groups, or repair the route or the name's address"
+        return Cause(", and ".join(clauses), remedy, _SHOW_FIREWALL)

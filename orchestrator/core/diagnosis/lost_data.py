@@ -1,0 +1,92 @@
+"""Recognize an etcd that is healthy, but no longer has the cluster's data.
+
+An API server fills an empty etcd with its namespaces within a minute. The cluster then looks like one that was just
+installed, so only a trace of this cluster's earlier data counts: the member's history, a data directory or a backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
+from orchestrator.core.model.finding import warn
+from orchestrator.core.text import format_duration, pluralize
+
+NEW_CLUSTER_S = 3 * 86400
+"""How long a cluster counts as new: a weekend. After that, the operator is taken to have meant it."""
+_LATE_REVISION = 1000
+_LATE_S = 3600
+"""An installation creates kube-system within its first few dozen revisions, and soon after etcd has started."""
+_BEFORE_DELETION = "before:namespace/kube-system"
+
+
+def may_be_new(facts: HostFacts, now_s: float) -> bool:
+    """Return whether a serving member has no kube-system namespace, or one that is not known to be old."""
+    live = facts.member.live
+    if live is None or not facts.member.has_quorum:
+        return False
+    is_old = live.kube_system_created_s and now_s - live.kube_system_created_s > NEW_CLUSTER_S
+    return live.lacks_kube_system or bool(live.kube_system_uid and not is_old)
+
+
+def find_data_loss(
+    serving: Mapping[str, HostFacts], clues: Clues, sources: Sequence[Source]
+) -> tuple[DataLoss, list[Source]] | None:
+    """Return the loss, if there is one, and the sources from before it."""
+    traces = {host: clues.earlier[host] for host in serving if host in clues.earlier}
+    if not traces:
+        return None
+    facts = serving[next(iter(traces))]
+    live = facts.member.live
+    assert live is not None
+    if drop := next((earlier for earlier in traces.values() if earlier.deleted_at), None):
+        what = f"nearly all of etcd's {pluralize(drop.keys_before, 'key')} were deleted at revision {drop.deleted_at}"
+        return _deletion(what, str(drop.deleted_at - 1)), _backups_before(clues, sources, live, drop.deleted_at)
+
+    started_s = min((earlier.created_s for earlier in traces.values() if earlier.created_s), default=0)
+    born_s = live.kube_system_created_s or started_s
+    age = f"the cluster is only {format_duration(clues.now_s - born_s)} old" if born_s else "the cluster is new"
+    is_new_member = clues.now_s - started_s < NEW_CLUSTER_S
+    if is_new_member and (host := next((host for host, earlier in traces.items() if earlier.unmounted), "")):
+        what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
+        remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
+        return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, "lsblk -f")), []
+
+    backups = _backups_before(clues, sources, live)
+    copies = [source for source in sources if source.kind is SourceKind.COPY and source.is_ours and is_new_member]
+    if copies or (backups and all(backup.written_s < started_s for backup in backups)):
+        what = f"{age}, because etcd has started empty"
+        remedy = "restore the earlier data, unless this was intended"
+        return DataLoss(warn("cluster-replaced", "", what, remedy)), [*copies, *backups]
+
+    is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
+    is_late = is_late and 0 < started_s < (live.kube_system_created_s or clues.now_s) - _LATE_S
+    if backups or (is_late and facts.api.is_installed):
+        state = "is missing" if live.lacks_kube_system else f"was created anew at revision {live.kube_system_revision}"
+        return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups
+    return None
+
+
+def _deletion(what: str, at: str) -> DataLoss:
+    remedy = f"restore an earlier backup with `restore --at {at}`, before etcd purges its WAL"
+    return DataLoss(warn("data-deleted", "", what, remedy), at)
+
+
+def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, deleted_at: int = 0) -> list[Source]:
+    """Return the cluster's backups from before the loss.
+
+    A schedule goes on to back up the empty cluster. Once the real one is back, those backups are of another cluster
+    too, but are younger than its kube-system.
+    """
+
+    def is_earlier(source: Source) -> bool:
+        metadata = clues.backups[source.address].metadata
+        if deleted_at and isinstance(metadata, BackupMetadata):
+            return metadata.snapshot.revision < deleted_at
+        is_older = source.written_s <= (live.kube_system_created_s or clues.now_s)
+        return is_older and cluster_uid(metadata) not in ("", live.kube_system_uid)
+
+    return [source for source in sources if source.kind is SourceKind.BACKUP and source.is_ours and is_earlier(source)]

@@ -1,0 +1,178 @@
+"""The state of each member, from its own host's answers and from those of its peers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from orchestrator.core.checks.health import etcdctl_command
+from orchestrator.core.diagnosis.causes import find_etcd_cause, find_unserving_cause
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.links import Links, is_running
+from orchestrator.core.diagnosis.roster import Roster
+from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
+from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.outcome import Failure
+from orchestrator.core.text import shell_line
+
+SETTINGS_CHECKS = ("static-pod-ignored", "etcd-ambiguous", "static-pod-path", "manifest")
+"""The checks that explain why a member's settings cannot be read, starting with the most telling."""
+
+
+def read_members(clues: Clues, roster: Roster) -> tuple[Member, ...]:
+    links = Links(clues, roster)
+    names = dict.fromkeys((*(host.name for host in clues.master_hosts), *roster.keys))
+    members = []
+    for name in names:
+        listed = _as_listed(name, roster)
+        if name in clues.masters:
+            members.append(_examined(listed, clues, roster, links))
+        else:
+            members.append(_unseen(listed, clues, roster, links))
+    return tuple(_explain_unserving(member, members, clues) for member in members)
+
+
+def _as_listed(name: str, roster: Roster) -> Member:
+    """Without a list, every master is taken to vote."""
+    if roster.view is None:
+        return Member(name)
+    key = roster.keys.get(name, "")
+    return Member(name, roster.view.ids.get(key, ""), votes=bool(key) and key not in roster.view.learners)
+
+
+def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
+    is_heard = links.is_heard(member.host)
+    in_inventory = any(host.name == member.host for host in clues.master_hosts)
+    output = clues.unreachable.get(member.host)
+    is_silent = in_inventory and (output is None or output.failure is Failure.UNREACHABLE)
+    declared = {*(host.name for host in clues.inventory.left_out), *clues.inventory.gone}
+    is_declared = not declared.isdisjoint((member.host, roster.peer_urls(clues).get(member.host)))
+    return replace(
+        member,
+        in_inventory=in_inventory,
+        reachable=False if is_silent else None,
+        is_lost=is_declared and not is_heard,
+        running=is_heard or None,
+        serves=False if is_heard is False or is_declared else None,
+    )
+
+
+def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
+    facts = clues.facts[member.host]
+    member = replace(
+        member,
+        reachable=True,
+        configured=facts.member.config is not None,
+        running=is_running(clues, member.host) or bool(not facts.member.config and links.is_heard(member.host)),
+        cluster_id=facts.member.cluster_id,
+        serves=member.host in roster.serving(clues),
+        reaches_peers=links.reaches_peers(member.host),
+        revision=facts.member.revision,
+        written_s=facts.volume.data_written_s,
+    )
+    if not member.configured:
+        data, fault = _without_settings(facts, clues, is_running=bool(member.running))
+        return replace(member, data=data, fault=fault, serves=False if data is Data.ABSENT else None)
+    if reason := _why_foreign(facts, roster):
+        data, fault = Data.FOREIGN, Cause(reason, outlook=Outlook.REJECTED)
+    elif member.running:
+        data, running_fault = _while_running(member, clues, roster)
+        return replace(member, data=data, fault=running_fault or links.fault_of(member.host))
+    else:
+        data, fault = _while_down(facts, clues)
+    return replace(member, data=data, fault=fault)
+
+
+def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tuple[Data, Cause]:
+    """Tell an empty machine from one whose manifest is broken or was moved away."""
+    symptoms = clues.etcd_symptoms(facts.host)
+    faults = [fault for name in SETTINGS_CHECKS for fault in facts.faults if fault.name == name]
+    has_traces = is_running or any(pod.component for pod in facts.pods) or any(f.name != "manifest" for f in faults)
+    if symptoms and not (symptoms.has_database or symptoms.wal or has_traces):
+        return Data.ABSENT, Cause("there are neither settings nor data of etcd", outlook=Outlook.LOST)
+    reason = f": {faults[0].what}" if faults else ""
+    command = shell_line(("ls", "-la", clues.inventory.host(facts.host).paths.manifests))
+    return Data.UNKNOWN, Cause(
+        f"the settings of etcd cannot be read{reason}", "correct them, or put them back", command
+    )
+
+
+def _why_foreign(facts: HostFacts, roster: Roster) -> str:
+    if facts.member.started_new_cluster:
+        return "etcd has started a new, empty cluster"
+    if facts.host in roster.outsiders:
+        return "etcd runs as a separate cluster"
+    if roster.view and facts.host not in roster.keys and facts.volume.members_on_disk:
+        return "the data is of a member that the cluster does not list"
+    return ""
+
+
+def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, Cause | None]:
+    facts = clues.facts[member.host]
+    assert facts.member.config is not None
+    if any(finding.checked and finding.host == member.host for finding in clues.comparison or ()):
+        return Data.DIVERGED, Cause("the data differs from that of the others", outlook=Outlook.REJECTED)
+    # With `paths.data`, it is more likely that this path is wrong.
+    if member.serves and not (facts.volume.members_on_disk or clues.inventory.host(member.host).paths.data):
+        summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
+        return Data.ABSENT, Cause(f"{summary}, and would start again without its data", outlook=Outlook.LOST)
+    if facts.member.is_learner and facts.member.live and roster.serving(clues):
+        voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
+        promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)
+        return Data.SOUND, Cause("the member is a learner, which has no vote", "promote it", promote)
+    return (Data.SOUND if facts.member.live else Data.UNKNOWN), None
+
+
+def _while_down(facts: HostFacts, clues: Clues) -> tuple[Data, Cause]:
+    symptoms = clues.etcd_symptoms(facts.host)
+    has_files = bool(facts.volume.members_on_disk)
+    if symptoms is None or not (has_files or facts.host in clues.earlier):
+        summary = "etcd is down, and its log and disks could not be examined"
+        return Data.UNKNOWN, Cause(summary, "check again", outlook=Outlook.UNKNOWN)
+    earlier = clues.earlier.get(facts.host, EarlierData())
+    cause = find_etcd_cause(clues.inventory.host(facts.host), facts, symptoms, earlier)
+    if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
+        return (Data.DAMAGED if has_files else Data.ABSENT), cause
+    return (Data.SOUND if has_files and symptoms.log.was_stopped else Data.UNKNOWN), cause
+
+
+def _explain_unserving(member: Member, members: list[Member], clues: Clues) -> Member:
+    """Find the fault of a member that runs but does not serve, unless it only waits for its peers."""
+    if member.serves or member.fault or not (member.reachable and member.running):
+        return member
+    voters = [other for other in members if other.votes]
+    present = [other for other in voters if other.running and not other.fault]
+    facts = clues.facts[member.host]
+    only_waits = facts.member.live and 2 * len(present) <= len(voters)
+    if only_waits or (symptoms := clues.etcd_symptoms(member.host)) is None:
+        return member
+    return replace(member, fault=find_unserving_cause(clues.inventory.host(member.host), facts, symptoms))
+
+
+def find_rivals(clues: Clues, roster: Roster) -> tuple[tuple[str, ...], ...]:
+    """Return the masters of each cluster, unless the first one is clearly the one that is meant."""
+    if not roster.sides:
+        return ()
+    own, *others = roster.sides
+    stopped = [
+        name
+        for name, facts in clues.masters.items()
+        if name not in roster.keys and not (facts.member.live or facts.member.started_new_cluster)
+        if not _is_discarded(facts, clues)
+    ]
+    groups = [own.hosts, *(side.hosts for side in others), *([stopped] if stopped else [])]
+    serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
+    is_clear = 2 * len(own.view.members if serves_alone else own.hosts) > len(clues.master_hosts)
+    # Masters that a restore has left out can come back, and form the old cluster again.
+    restored_to = [max(clues.facts[host].markers.bumped_to for host in hosts) for hosts in groups]
+    if len(groups) == 1 or all(restored_to[0] > revision for revision in restored_to[1:]):
+        return ()
+    is_superseded = any(
+        side.view.revision >= revision > max(restored_to[0], own.view.revision)
+        for side, revision in zip(others, restored_to[1:], strict=False)
+    )
+    return () if is_clear and not is_superseded else tuple(map(tuple, groups))
+
+
+def _is_discarded(facts: HostFacts, clues: Clues) -> bool:
+    return not facts.volume.members_on_disk or _while_down(facts, clues)[0] is Data.DAMAGED

@@ -1,0 +1,220 @@
+"""The state of a cluster, as far as it was observed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+
+from orchestrator.core.model.finding import Finding
+
+Answer = bool | None
+"""Yes, no, or not known."""
+
+
+class Outlook(Enum):
+    """What it takes to remove a cause."""
+
+    STOPPED = auto()  # a start, which a restore includes
+    REPAIRABLE = auto()
+    UNKNOWN = auto()
+    REJECTED = auto()  # etcd cannot start on the data, but the database may be readable
+    LOST = auto()  # the database is missing or damaged
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """Why a component does not work on one host.
+
+    Attributes:
+        summary: The cause, as a clause.
+        remedy: Empty if the member's data must be replaced, because the way to do that depends on the other members.
+        command: A shell line for that host, which repairs the cause or shows what to repair; empty if none is known.
+        quote: The line of the log that shows the cause.
+    """
+
+    summary: str
+    remedy: str = ""
+    command: str = ""
+    outlook: Outlook = Outlook.REPAIRABLE
+    quote: str = ""
+
+    @property
+    def what(self) -> str:
+        return f'{self.summary}; the log says "{self.quote}"' if self.quote else self.summary
+
+    @property
+    def has_repair(self) -> bool:
+        return self.outlook in (Outlook.STOPPED, Outlook.REPAIRABLE)
+
+
+class Data(StrEnum):
+    """A member's data. `foreign` data is not part of this cluster; `diverged` data differs from the majority's."""
+
+    SOUND = "sound"
+    UNKNOWN = "unknown"
+    ABSENT = "absent"
+    DAMAGED = "damaged"
+    DIVERGED = "diverged"
+    FOREIGN = "foreign"
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A master of the inventory, or a member that only etcd lists. Null means that something is not known.
+
+    Attributes:
+        host: The name in the inventory, or else in etcd's list.
+        reachable: Whether the host could be examined. Null if it answered, but was too slow or refused the login.
+        is_lost: The operator has declared the machine lost, and nothing contradicts that.
+        votes: Whether it counts towards this cluster's quorum.
+        serves: Whether it is part of this cluster's working quorum.
+        reaches_peers: Whether it and the other running members reach each other's peer ports.
+        written_s: When its data was last written, in seconds since 1970; 0 if that is unknown.
+    """
+
+    host: str
+    id: str = ""
+    in_inventory: bool = True
+    reachable: Answer = None
+    is_lost: bool = False
+    configured: Answer = None
+    running: Answer = None
+    cluster_id: str = ""
+    votes: bool = True
+    serves: Answer = None
+    reaches_peers: Answer = None
+    data: Data = Data.UNKNOWN
+    revision: int = 0
+    written_s: int = 0
+    fault: Cause | None = None
+
+    @property
+    def needs_new_data(self) -> bool:
+        """Whether there is evidence that justifies replacing its data."""
+        return self.is_lost or self.data not in (Data.SOUND, Data.UNKNOWN)
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether neither the laptop nor its peers hear from it, so that it may be off."""
+        return self.reachable is False and not self.running and not self.is_lost
+
+
+class ServiceKind(StrEnum):
+    """What a cluster needs besides etcd. Each depends on those before it."""
+
+    CERTIFICATES = "certificates"
+    KUBELET = "kubelet"
+    API_SERVER = "api-server"
+    ENDPOINT = "endpoint"
+    CONTROLLER_MANAGER = "controller-manager"
+    SCHEDULER = "scheduler"
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """Whether a service works, as seen on one host. It has no ``fault`` if it only waits for another one."""
+
+    kind: ServiceKind
+    host: str
+    works: Answer
+    fault: Cause | None = None
+
+
+class SourceKind(StrEnum):
+    """A `copy` is a data directory that no etcd uses. A `wal` begins with the cluster, and so needs no database."""
+
+    MEMBER = "member"
+    COPY = "copy"
+    BACKUP = "backup"
+    WAL = "wal"
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """Data from which the cluster could be restored. Times are in seconds since 1970.
+
+    Attributes:
+        address: The value of `--snapshot` for a backup, and otherwise `HOST:DIRECTORY`.
+        is_ours: Whether it is shown to be this cluster's.
+        written_s: When its database was written.
+        wal_until_s: When the WAL that continues it was last written; 0 if there is none.
+    """
+
+    kind: SourceKind
+    address: str
+    is_ours: Answer
+    written_s: float
+    wal_until_s: float = 0
+
+    @property
+    def newness(self) -> tuple[float, float]:
+        """Of two sources that reach equally far, the one that needs less of the WAL is safer."""
+        return max(self.written_s, self.wal_until_s), self.written_s
+
+
+@dataclass(frozen=True, slots=True)
+class DataLoss:
+    """The evidence that a serving etcd no longer has the cluster's data.
+
+    Attributes:
+        at: The value of `--at` for the last moment before a deletion; empty if the data was not deleted through etcd.
+        repair: What brings the data back without a restore, on the host of ``finding``.
+    """
+
+    finding: Finding
+    at: str = ""
+    repair: Cause | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterState:
+    """Everything from which the verdict follows.
+
+    Attributes:
+        sources: Empty unless they may be needed. After a ``loss``, only those from before it.
+        named: The snapshot that the operator has named.
+        rivals: The masters of each cluster, if there are several and nothing shows which one is meant.
+        alarms: None if they could not be read.
+        data_agrees: Whether the serving members have the same data.
+        has_fresh_backup: Whether the serving cluster was backed up a moment ago.
+        young_s: The cluster's age, if it is so young that it may have started empty by mistake.
+    """
+
+    members: tuple[Member, ...]
+    services: tuple[Service, ...] = ()
+    sources: tuple[Source, ...] = ()
+    named: Source | None = None
+    open_run: str = ""
+    rivals: tuple[tuple[str, ...], ...] = ()
+    alarms: frozenset[str] | None = None
+    data_agrees: Answer = None
+    loss: DataLoss | None = None
+    has_fresh_backup: bool = False
+    young_s: float = 0
+
+    @property
+    def voters(self) -> list[Member]:
+        return [member for member in self.members if member.votes]
+
+    @property
+    def serving(self) -> list[Member]:
+        return [member for member in self.members if member.serves]
+
+    @property
+    def majority(self) -> int:
+        return len(self.voters) // 2 + 1
+
+    @property
+    def has_quorum(self) -> Answer:
+        """Members that nobody has seen might have a quorum among themselves."""
+        if self.serving:
+            return True
+        return None if sum(member.serves is None for member in self.voters) >= self.majority else False
+
+    @property
+    def newest_source(self) -> Source | None:
+        ours = (source for source in self.sources if source.is_ours)
+        return max(ours, key=lambda source: source.newness, default=None)
+
+    def member(self, host: str) -> Member:
+        return next(member for member in self.members if member.host == host)

@@ -1,0 +1,71 @@
+"""A component that does not work, and the commands that show or restart it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from orchestrator.core.diagnosis.state import Cause, Outlook
+from orchestrator.core.hosts.distro import service_name
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, end_processes_command
+from orchestrator.core.hosts.logs import LogEnd
+from orchestrator.core.hosts.symptoms import Symptoms, pod_of, unit_of
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.text import shell_line
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    component: ControlPlaneComponent
+    host: Host
+    facts: HostFacts
+    symptoms: Symptoms
+
+    @property
+    def log(self) -> LogEnd:
+        return self.symptoms.log
+
+    @property
+    def is_etcd(self) -> bool:
+        return self.component is ControlPlaneComponent.ETCD
+
+    @property
+    def unit(self) -> str:
+        """The unit that starts the component: its own, or kubelet."""
+        is_pod = pod_of(self.facts, self.component)
+        return service_name(self.host.units.kubelet) if is_pod else unit_of(self.host, self.component)
+
+    @property
+    def settings(self) -> str:
+        pod = pod_of(self.facts, self.component)
+        return pod.path if pod else f"the unit {self.unit}"
+
+    @property
+    def show_settings(self) -> str:
+        pod = pod_of(self.facts, self.component)
+        return shell_line(("cat", "-n", pod.path) if pod else ("systemctl", "--no-pager", "cat", self.unit))
+
+    @property
+    def show_journal(self) -> str:
+        return shell_line(("journalctl", "--no-pager", "-n", "50", "-u", self.unit))
+
+    @property
+    def then_start(self) -> str:
+        if pod_of(self.facts, self.component) and self.facts.machine.units.get(self.unit) == "active":
+            return "kubelet then restarts it within 5 minutes"
+        return f"then run `{shell_line(('systemctl', 'restart', self.unit))}`"
+
+    @property
+    def directory(self) -> str:
+        etcd = self.facts.member.config
+        return etcd.data if etcd and self.is_etcd else "/var/log"
+
+    def repair(self, summary: str, remedy: str, command: str) -> Cause:
+        return Cause(summary, f"{remedy}; {self.then_start}", command)
+
+    def restart(self, summary: str, remedy: str) -> Cause:
+        """Kubelet forgets a pod's back-off when it restarts, but leaves a running container alone."""
+        command = shell_line(("systemctl", "restart", self.unit))
+        if pod_of(self.facts, self.component) and not self.is_etcd:
+            command = f"{end_processes_command(self.component)}; {command}"
+        return Cause(summary, remedy, command, Outlook.STOPPED)

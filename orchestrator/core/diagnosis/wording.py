@@ -1,0 +1,169 @@
+"""Put a cluster's state and its verdict into sentences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.diagnosis.state import Cause, ClusterState, Member, Service, ServiceKind, Source, SourceKind
+from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data
+from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
+
+_MAX_CAUSES = 3
+"""How many different causes are spelled out. The findings have them all."""
+_SERVICE_NAMES = {
+    ServiceKind.CERTIFICATES: "the certificates",
+    ServiceKind.KUBELET: "kubelet",
+    ServiceKind.API_SERVER: "every API server",
+    ServiceKind.ENDPOINT: "the address in the kubeconfig",
+    ServiceKind.CONTROLLER_MANAGER: "the controller-manager",
+    ServiceKind.SCHEDULER: "the scheduler",
+}
+
+
+def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
+    """Return the conclusion, its causes, and what to do."""
+    if verdict.step is Remedy.CONTINUE_RUN:
+        return (f"Run {state.open_run} is open: continue or undo it first.",)
+    sentences = (conclusion(state, verdict), *_causes(state, verdict), *_remarks(state), instruction(state, verdict))
+    return tuple(filter(None, sentences))
+
+
+def conclusion(state: ClusterState, verdict: Verdict) -> str:
+    if state.rivals:
+        return f"The masters are not one cluster: {' | '.join(map(join_names, state.rivals))}."
+    if state.loss:
+        return f"The data is gone: {state.loss.finding.what}."
+    if has_no_agreed_data(state):
+        return "The members hold different data, and no majority agrees."
+    if not state.has_quorum:
+        return _conclusion_without_quorum(state, verdict)
+    count = len(state.serving)
+    share = "" if count == len(state.members) else f"{count} of "
+    serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'serves', 'serve')}"
+    if verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
+        return f"The data is at risk, although {serving}."
+    return f"No restore is needed: {serving}{', and the control plane is fine' if verdict.step is Remedy.NONE else ''}."
+
+
+def _conclusion_without_quorum(state: ClusterState, verdict: Verdict) -> str:
+    if state.has_quorum is None:
+        return "Whether etcd has a quorum is not known."
+    kept = [member for member in state.voters if not member.needs_new_data]
+    if len(kept) < state.majority:
+        return "etcd has no quorum, and too few members can start again."
+    if verdict.step is Remedy.REPAIR and sum(map(_will_serve, kept)) >= state.majority:
+        return "etcd has no quorum. No restore is needed."
+    return "etcd has no quorum."
+
+
+def _will_serve(member: Member) -> bool:
+    return member.fault.has_repair if member.fault else bool(member.running)
+
+
+def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    """Yield the verdict's own cause last, next to its remedy. Of hosts that share a cause, one has its log quoted."""
+    parts: tuple[Member | Service, ...] = (*state.members, *state.services)
+    groups: dict[str, tuple[Cause, list[str]]] = {}
+    for part in parts:
+        if part.fault:
+            groups.setdefault(part.fault.summary, (part.fault, []))[1].append(part.host)
+    own = verdict.cause.summary if verdict.cause else ""
+    for summary in sorted(groups, key=lambda summary: summary == own)[-_MAX_CAUSES:]:
+        cause, hosts = groups[summary]
+        yield f"On {join_names(list(dict.fromkeys(hosts)))}, {cause.what}."
+
+
+def _remarks(state: ClusterState) -> Iterator[str]:
+    others = [source for source in state.sources if not source.is_ours]
+    if other := max(others, key=lambda source: source.newness, default=None):
+        more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
+        yield f"Found, but not shown to be this cluster's current data: {other.address}{more}."
+    if state.young_s and not state.loss:
+        yield f"The cluster is only {format_duration(state.young_s)} old. If it should be older, you need a backup."
+
+
+def instruction(state: ClusterState, verdict: Verdict) -> str:
+    if verdict.cause:
+        return _capitalized(f"{verdict.cause.remedy}.")
+    if isinstance(verdict.step, Question):
+        return _question(state, verdict)
+    if verdict.source:
+        return _restore(state, verdict.source)
+    hosts = join_names(verdict.hosts)
+    sentences = {
+        Remedy.NONE: "`recover` brings back single objects.",
+        Remedy.CONTINUE_RUN: f"Continue or undo run {state.open_run}.",
+        Remedy.FREE_SPACE: "etcd is out of space. Compact, defragment and disarm it.",
+        Remedy.DISARM: "etcd reports corruption, but its members agree: clear the alarm.",
+        Remedy.COMPARE_DATA: "etcd reports corruption: find the divergent member.",
+        Remedy.BACK_UP: "Do not restart etcd. Take a backup; then move the files back, or check again.",
+        Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd adds no other one while that is down.",
+        Remedy.JOIN: f"Give {hosts} a copy of the others' data.",
+    }
+    if verdict.step is Remedy.JOIN and _runs_other_cluster(state.member(verdict.hosts[0])):
+        return f"{sentences[verdict.step]} If a backup was restored there on purpose, `restore` it on all instead."
+    return sentences[verdict.step]
+
+
+def _runs_other_cluster(member: Member) -> bool:
+    return bool(member.revision) and not member.serves
+
+
+def _restore(state: ClusterState, source: Source) -> str:
+    if source.kind is not SourceKind.BACKUP:
+        return f"Continue from the newest data, {source.address} of {format_utc(source.newness[0])}."
+    name = "the named snapshot" if source is state.named else f"the backup of {format_utc(source.written_s)}"
+    if state.loss and state.loss.at:
+        return f"Restore {name}, with the writes up to the deletion."
+    if source.wal_until_s:
+        return f"Restore {name}, with the later writes from the WAL."
+    return f"Restore {name}; no WAL continues it."
+
+
+def _question(state: ClusterState, verdict: Verdict) -> str:
+    hosts = join_names(verdict.hosts)
+    match verdict.step:
+        case Question.IS_MACHINE_LOST:
+            return _is_machine_lost(state, verdict)
+        case Question.WHICH_CLUSTER:
+            return "Nothing shows which data is the right one. Choose it, and restore it on all masters."
+        case Question.WHICH_HOST:
+            return (
+                f"etcd also lists {hosts}. Add the host to the inventory; if it is gone for good, say so with --gone."
+            )
+        case Question.WHICH_NEW_MACHINE if state.has_quorum:
+            return f"Set up a machine for {hosts}, and add it with `join`."
+        case Question.WHICH_NEW_MACHINE:
+            return "Set up new masters, give them their files with `put-back`, and restore a backup."
+        case Question.WHERE_IS_A_BACKUP:
+            point = f", for `restore --at {state.loss.at}`" if state.loss and state.loss.at else ""
+            return f"Name a backup with --snapshot{point}: no usable data was found here or on the masters."
+        case Question.HOW_TO_LOG_IN:
+            return f"Repair the access to {hosts}, which shows signs of life, and check again."
+        case Question.DOES_THE_REST_WORK:
+            return f"Not confirmed: {', '.join(dict.fromkeys(_unconfirmed(state)))}."
+        case _:
+            return f"The cause is not known, and nothing shows that data is damaged. Read etcd's log on {hosts}."
+
+
+def _is_machine_lost(state: ClusterState, verdict: Verdict) -> str:
+    assert verdict.if_lost is not None
+    count = len(verdict.hosts)
+    first = f"Power on or reconnect {join_names(verdict.hosts)} if you can, and check again: that loses nothing."
+    otherwise = instruction(state, verdict.if_lost)
+    return f"{first} If {agree(count, 'it is', 'they are')} lost for good, {otherwise[:1].lower()}{otherwise[1:]}"
+
+
+def _unconfirmed(state: ClusterState) -> Iterator[str]:
+    yield from (f"the member on {member.host}" for member in state.members if not member.serves)
+    if not all(member.reaches_peers for member in state.serving):
+        yield "the links between the members"
+    if state.alarms != frozenset():
+        yield "that there is no alarm"
+    if not state.data_agrees:
+        yield "equal data, which was not compared"
+    yield from (_SERVICE_NAMES[service.kind] for service in state.services if not service.works)
+
+
+def _capitalized(text: str) -> str:
+    return f"{text[:1].upper()}{text[1:]}"

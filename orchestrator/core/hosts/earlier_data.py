@@ -1,0 +1,68 @@
+"""The query for the data that an empty, damaged or new member had before, and its parser."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.queries import client_values
+from orchestrator.core.model.call import Script
+from orchestrator.core.text import printable, to_int
+
+_COPY = re.compile(r"^([0-9]{1,12}) (ours|other|unknown) (/.{1,1000})$", re.MULTILINE)
+_IS_OURS = {"ours": True, "other": False, "unknown": None}
+
+
+@dataclass(frozen=True, slots=True)
+class DataCopy:
+    """A `member` directory that no etcd uses. ``is_ours`` is None if nothing shows whose it is."""
+
+    directory: str
+    written_s: int
+    is_ours: bool | None
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierData:
+    """The traces of a member's earlier data.
+
+    Attributes:
+        unmounted: A configured mount point above etcd's data on which nothing is mounted.
+        created_s: When the member first started, in seconds since 1970; 0 if that is unknown.
+        deleted_at: The revision that deleted nearly all keys, of which there were ``keys_before``; 0 if none is known.
+    """
+
+    unmounted: str = ""
+    created_s: int = 0
+    copies: tuple[DataCopy, ...] = ()
+    deleted_at: int = 0
+    keys_before: int = 0
+
+
+def earlier_data_query(facts: HostFacts) -> Script:
+    etcd = facts.member.config
+    live = facts.member.live
+    assert etcd is not None
+    values = {**client_values(etcd), "data": etcd.data, "member": etcd.member_path, "prefix": facts.api.etcd_prefix}
+    values["cluster_ca"] = facts.api.client_ca
+    values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
+    if live and facts.member.has_quorum:
+        # The API server recreates kube-system soon after a deletion, when there are still few other keys.
+        values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
+    return Script(file="observe/earlier_data.sh", values={**values}, timeout_s=timeouts.QUERY_S)
+
+
+def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
+    copies = _COPY.findall(facts.get("other_databases", "")[:20_000])
+    revision, before, after = (*map(to_int, facts.get("key_drop", "")[:100].split()), 0, 0, 0)[:3]
+    return EarlierData(
+        unmounted=printable(facts.get("unmounted", "")[:1000].strip().partition("\n")[0]),
+        created_s=to_int(facts.get("member_created", "")),
+        copies=tuple(DataCopy(path, int(time), _IS_OURS[owner]) for time, owner, path in copies if path.isprintable()),
+        deleted_at=revision if before > 10 * after else 0,
+        keys_before=before,
+    )

@@ -1,0 +1,109 @@
+"""The query for what works on a control plane host, besides its member, and its parser."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.completion import find_kubeconfig
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.network import api_addresses
+from orchestrator.core.hosts.queries import client_values, parse_http
+from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
+from orchestrator.core.hosts.trust import Certificate, parse_certificates
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.call import Script
+from orchestrator.core.text import printable, to_int
+from orchestrator.etcd.members import ResponseError, parse_range
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.nodes import read_lease_expiry
+
+_MAX_LINES = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """A member's peer port. One that ``is_expected`` to be open gets more time."""
+
+    url: str
+    address: str
+    is_expected: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    url: str
+    kubeconfig: str
+    answers: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Vitals:
+    """What is None or has no entry could not be found out.
+
+    Attributes:
+        peers: Whether the host reaches each peer URL.
+        api_response: What the API server responds instead of `ok`; empty if it does not respond.
+        leases: Whether each controller holds its lease.
+        login_certificates: The certificate in the administrator's kubeconfig.
+        etcdctl: The path of an etcdctl, if one was asked for.
+    """
+
+    peers: Mapping[str, bool] = field(default_factory=dict)
+    is_api_ready: bool | None = None
+    api_response: str = ""
+    endpoints: tuple[Endpoint, ...] = ()
+    leases: Mapping[ControlPlaneComponent, bool | None] = field(default_factory=dict)
+    login_certificates: tuple[Certificate, ...] = ()
+    etcdctl: str = ""
+
+
+def vitals_query(host: Host, facts: HostFacts, peers: Sequence[Peer], *, finds_etcdctl: bool = False) -> Script:
+    values: dict[str, str | tuple[str, ...]] = {
+        "port": str(facts.api.port),
+        "addresses": api_addresses(host, facts),
+        "kubeconfig": find_kubeconfig(host, facts) or host.paths.kubeconfig,
+        "kubelet_kubeconfig": KUBELET_KUBECONFIG,
+        "peers": "\n".join(f"{peer.url} {peer.address} {'expected' if peer.is_expected else ''}" for peer in peers),
+    }
+    if etcd := facts.member.config:
+        values |= {**client_values(etcd), "peer_ca": etcd.peer_tls.ca}
+        values["prefix"] = facts.api.etcd_prefix if facts.member.has_quorum else ""
+        values["member"] = etcd.member_path if finds_etcdctl and facts.member.live else ""
+    return Script(file="observe/vitals.sh", values=values, timeout_s=timeouts.QUERY_S)
+
+
+def read_vitals(facts: Mapping[str, str]) -> Vitals:
+    now_s = to_int(facts.get("leases_read_at", ""))
+    response = printable(facts.get("api_readiness", "")[:300]).strip()
+    return Vitals(
+        peers={url: answer == "yes" for answer, url in _rows(facts.get("peer_ports", ""), 2)},
+        is_api_ready=response == "ok" if "api_readiness" in facts else None,
+        api_response=response,
+        endpoints=tuple(
+            Endpoint(printable(url), printable(path), answer == "yes")
+            for answer, url, path in _rows(facts.get("endpoints", ""), 3)
+        ),
+        leases={
+            ControlPlaneComponent.CONTROLLER_MANAGER: _is_held(facts.get("controller_manager_lease", ""), now_s),
+            ControlPlaneComponent.SCHEDULER: _is_held(facts.get("scheduler_lease", ""), now_s),
+        },
+        login_certificates=parse_certificates(facts.get("login_certificate", ""), 1),
+        etcdctl=facts.get("etcdctl", "").strip(),
+    )
+
+
+def _rows(text: str, width: int) -> list[list[str]]:
+    rows = (line[:1000].split(" ", width - 1) for line in text.splitlines()[:_MAX_LINES])
+    return [row for row in rows if len(row) == width]
+
+
+def _is_held(response: str, now_s: int) -> bool | None:
+    """There is no such lease before Kubernetes 1.17, and it may be encrypted."""
+    with suppress(ResponseError, ObjectError):
+        if now_s and (pairs := parse_range(parse_http(response).body).kvs):
+            return read_lease_expiry(pairs[0].value) >= now_s
+    return None

@@ -1,0 +1,63 @@
+"""The result of `check`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from orchestrator.core.checks import blockers
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.report.cluster_state import state_json
+from orchestrator.core.report.documents import CheckDocument
+from orchestrator.core.report.findings import findings_footer
+from orchestrator.core.report.output import Suggesting
+from orchestrator.errors import LoginError, OrchestratorError, UnreachableError
+
+_IN_TABLE = ("quorum-healthy", "quorum-lost", "member-down", "client-port", "new-cluster", "split-cluster")
+_IN_ERROR = ("no-answer", "slow-host")
+
+
+@dataclass(frozen=True)
+class CheckResult(Suggesting):
+    findings: Sequence[Finding]
+    hosts: Sequence[str]
+    diagnosis: Diagnosis
+    error: OrchestratorError | None = None
+
+    @property
+    def has_state(self) -> bool:
+        """Whether any host was examined. If none was, the fault is more likely the laptop's."""
+        silent = {finding.host for finding in self.findings if finding.name in (*_IN_ERROR, "worker-silent")}
+        return not silent.issuperset(self.hosts)
+
+    @property
+    def further_findings(self) -> list[Finding]:
+        """The findings that the table, the diagnosis and the error do not cover."""
+        return [finding for finding in self.findings if not self._is_covered(finding)]
+
+    def _is_covered(self, finding: Finding) -> bool:
+        if finding.severity is Severity.BLOCK:
+            return finding.name in _IN_ERROR and isinstance(self.error, UnreachableError | LoginError)
+        if finding.name in ("kubelet-down", "runtime-down"):
+            is_in_table = any(member.host == finding.host for member in self.diagnosis.state.members)
+            return is_in_table and finding.what.partition(":")[0] in self.diagnosis.text
+        return finding.name in _IN_TABLE or finding.what.partition("; the log says")[0] in self.diagnosis.text
+
+    @property
+    def footer(self) -> str:
+        """Counts the further findings. Hosts are called fine only in a cluster that is."""
+        return findings_footer(self.further_findings, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
+
+    def document(self) -> CheckDocument:
+        diagnosis = self.diagnosis
+        return CheckDocument(
+            ok=not blockers(self.findings),
+            hosts=tuple(self.hosts),
+            findings=tuple(self.findings),
+            state=state_json(diagnosis),
+            diagnosis=diagnosis.text,
+            next=self.render(diagnosis.next_step) if diagnosis.next_step else "",
+            choices={condition: self.render(step) for condition, step in diagnosis.choices},
+        )

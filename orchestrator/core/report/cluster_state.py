@@ -1,0 +1,143 @@
+"""A cluster's state, as a table and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.state import ClusterState, Data, Member, ServiceKind, Source, SourceKind
+from orchestrator.core.diagnosis.verdict import Question, Remedy
+from orchestrator.core.text import format_utc
+from orchestrator.frozen import Frozen
+
+_UNKNOWN = "?"
+
+
+def state_rows(state: ClusterState) -> Iterator[tuple[str, ...]]:
+    """Yield a header, a row for each member, and one for each host that has only an API server."""
+    words = {True: "ready", False: "not ready", None: _UNKNOWN}
+    api = {service.host: words[service.works] for service in state.services if service.kind is ServiceKind.API_SERVER}
+    yield "master", "ssh", "etcd", "data", "API server"
+    for member in state.members:
+        api_server = api.pop(member.host, "-" if member.reachable else _UNKNOWN)
+        yield member.host, _access(member), _etcd(member, state), _data(member, state), api_server
+    examined = {service.host for service in state.services if service.kind is ServiceKind.CERTIFICATES}
+    yield from ((host, "ok" if host in examined else "failed", "-", "-", word) for host, word in api.items())
+
+
+def _access(member: Member) -> str:
+    if member.is_lost:
+        return "lost"
+    return {True: "ok", False: "no answer", None: "failed"}[member.reachable] if member.in_inventory else "no host"
+
+
+def _etcd(member: Member, state: ClusterState) -> str:
+    if member.serves:
+        return "serves"
+    if not member.running:
+        return {True: "down", False: "not set up", None: _UNKNOWN}[member.configured]
+    if member.data is Data.FOREIGN:
+        return "separate"
+    if member.reaches_peers is False:
+        return "cut off"
+    return "no quorum" if state.has_quorum is False else "runs"
+
+
+def _data(member: Member, state: ClusterState) -> str:
+    if member.data is Data.UNKNOWN or (state.rivals and member.data is Data.FOREIGN):
+        word = "present" if member.written_s else _UNKNOWN
+    else:
+        word = "emptied" if state.loss and member.serves else member.data
+    return f"{word}, rev {member.revision}" if member.revision else word
+
+
+class MemberEntry(Frozen):
+    """A master, or a member that only etcd lists.
+
+    Attributes:
+        reachable: Null if the host answered, but was too slow or refused the login.
+        is_lost: Whether `--without` or `--gone` names it, and nothing contradicts that.
+        serves: Whether it is part of this cluster's working quorum.
+    """
+
+    host: str
+    id: str | None
+    reachable: bool | None
+    is_lost: bool
+    configured: bool | None
+    running: bool | None
+    cluster_id: str | None
+    votes: bool
+    serves: bool | None
+    reaches_peers: bool | None
+    data: Data
+    revision: int | None
+    written_at_utc: str | None
+
+
+class ServiceEntry(Frozen):
+    """Whether a service works, as seen on one host."""
+
+    kind: ServiceKind
+    host: str
+    works: bool | None
+
+
+class SourceEntry(Frozen):
+    """Data to restore from. ``until_utc`` includes the WAL that continues it."""
+
+    kind: SourceKind
+    address: str
+    is_ours: bool | None
+    until_utc: str
+
+
+class StateEntry(Frozen):
+    """What was observed. Null means that something is not known.
+
+    Attributes:
+        sources: Searched for only if a restore may be needed.
+        verdict: `none` if all is fine; otherwise a remedy, or a question that only the operator can answer.
+    """
+
+    members: tuple[MemberEntry, ...]
+    has_quorum: bool | None
+    data_agrees: bool | None
+    services: tuple[ServiceEntry, ...]
+    sources: tuple[SourceEntry, ...]
+    verdict: Remedy | Question
+
+
+def state_json(diagnosis: Diagnosis) -> StateEntry:
+    state = diagnosis.state
+    return StateEntry(
+        members=tuple(map(_member_json, state.members)),
+        has_quorum=state.has_quorum,
+        data_agrees=state.data_agrees,
+        services=tuple(ServiceEntry(kind=part.kind, host=part.host, works=part.works) for part in state.services),
+        sources=tuple(map(_source_json, state.sources)),
+        verdict=diagnosis.verdict.step,
+    )
+
+
+def _member_json(member: Member) -> MemberEntry:
+    return MemberEntry(
+        host=member.host,
+        id=member.id or None,
+        reachable=member.reachable,
+        is_lost=member.is_lost,
+        configured=member.configured,
+        running=member.running,
+        cluster_id=member.cluster_id or None,
+        votes=member.votes,
+        serves=member.serves,
+        reaches_peers=member.reaches_peers,
+        data=member.data,
+        revision=member.revision or None,
+        written_at_utc=format_utc(member.written_s) if member.written_s else None,
+    )
+
+
+def _source_json(source: Source) -> SourceEntry:
+    until_utc = format_utc(source.newness[0])
+    return SourceEntry(kind=source.kind, address=source.address, is_ours=source.is_ours, until_utc=until_utc)

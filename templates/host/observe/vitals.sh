@@ -1,0 +1,75 @@
+# Tests what a control plane host reaches: its peers, its API server, the address in its kubeconfigs, and the leases of
+# the controllers. Leaves nothing on the host.
+# values: port kubeconfig kubelet_kubeconfig [peers] [prefix] [member] addresses...
+# values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_ca] [peer_cert] [peer_key]
+#   peers    lines of `URL ADDRESS [expected]`; an expected peer is known to listen
+#   prefix   the prefix of the API server's keys, if the member serves
+#   member   etcd's directory, if an etcdctl is to be found
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/side_by_side.sh" %}
+{% include "host/lib/etcd/etcd_tools.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
+{% include "host/lib/kubernetes/certificate.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
+accepts_connection() { # ADDRESS PORT: a member that hangs still does, but a firewall does not.
+    case $1 in *:*) set -- "[$1]" "$2" ;; esac
+    curl -q --noproxy '*' --silent --globoff --max-time 3 --output /dev/null --write-out '%{time_connect}' "http://$1:$2/" |
+        grep -q '[1-9]'
+}
+try_peer() { # URL ADDRESS EXPECTED: prints `yes URL` or `no URL`, or nothing if it cannot tell.
+    fetch_s=2
+    response=$(fetch GET "$1/version" "$2" "$peer_ca" "$peer_cert" "$peer_key" 2>/dev/null)
+    code=$?
+    if [ -n "$response" ]; then
+        echo "yes $1"
+    elif [ -z "$3" ] && [ "$code" = 28 ]; then # a timeout
+        echo "no $1"
+    elif command -v curl >/dev/null; then
+        if accepts_connection "$2" "${1##*:}"; then echo "yes $1"; else echo "no $1"; fi
+    fi
+}
+read_lease() { # NAME
+    key=$(printf '%s/leases/kube-system/%s' "$prefix" "$1" | base64 | tr -d '\n')
+    query_client POST /v3/kv/range "{\"key\":\"$key\",\"serializable\":true}"
+}
+etcd_facts() {
+    echo "$peers" | while read -r url address expected; do
+        if [ -n "$url" ]; then try_peer "$url" "$address" "$expected" & fi
+    done | fact peer_ports
+    if [ -n "$prefix" ]; then
+        fact leases_read_at date +%s
+        fact controller_manager_lease read_lease kube-controller-manager
+        fact scheduler_lease read_lease kube-scheduler
+    fi
+    if [ -n "$member" ]; then find_etcdctls "$member" | head -n 1 | fact etcdctl; fi
+}
+
+try_endpoint() ( # KUBECONFIG: prints `yes` or `no`, the address of its only cluster, and KUBECONFIG.
+    kubeconfig=$1
+    url=$(kubeconfig_value server 2>/dev/null)
+    case $url in *[[:space:]@]*) exit 0 ;; https://*) ;; *) exit 0 ;; esac
+    target=${url#https://}
+    target=${target%%/*}
+    case ${target##*]} in *:*) ;; *) target=$target:443 ;; esac
+    # A load balancer without a server sends nothing, or a page.
+    case $(get_anonymously "${target##*:}" "$(echo "${target%:*}" | tr -d '[]')" /version) in
+    '' | *'<html'*) echo "no $url $1" ;;
+    *) echo "yes $url $1" ;;
+    esac
+)
+api_facts() { # ADDRESS...
+    { command -v curl || command -v openssl; } >/dev/null || return 0
+    find_api "$port" "$@"
+    if needs_login; then
+        ready=$(log_in /run 2>/dev/null && readyz_with_login) || ready=Unauthorized
+    fi
+    if ! needs_login; then printf %s "$ready" | sed '/^\[+\]/d' | head -c 2000 | fact api_readiness; fi
+    if [ "$ready" = ok ] || needs_login; then
+        { try_endpoint "$kubeconfig" & try_endpoint "$kubelet_kubeconfig"; } | sort | fact endpoints
+    fi
+    pem=$(kubeconfig_file client-certificate 2>/dev/null)
+    if [ -n "$pem" ]; then fact login_certificate certificate "$kubeconfig" "$pem"; fi
+}
+
+side_by_side etcd_facts api_facts "$@"

@@ -1,0 +1,37 @@
+"""Clues for a diagnosis, in which everything works unless a test says otherwise."""
+
+from dataclasses import replace
+
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import Symptoms
+from orchestrator.core.hosts.vitals import Endpoint, Vitals
+from orchestrator.core.report.check import CheckResult
+from tests.support.builders import inventory, masters
+
+NOW_S = 1_800_000_000
+ENDPOINT = Endpoint("https://10.20.0.2:6443", "/etc/kubernetes/admin.conf", True)
+
+
+def vitals(facts, **changes):
+    peers = {
+        url: False for known in facts.values() if known.member.live for (url,) in known.member.live.members.values()
+    }
+    peers |= {known.member.config.peer_url: True for known in facts.values() if known.member.live}
+    working = Vitals(peers, endpoints=(ENDPOINT,), leases=dict.fromkeys(CONTROLLERS, True))
+    return {
+        name: replace(replace(working, is_api_ready=known.member.has_quorum), **changes)
+        for name, known in facts.items()
+    }
+
+
+def clues(facts, cluster=None, **changes):
+    silent_logs = {(name, ControlPlaneComponent.ETCD): Symptoms() for name in facts}
+    usual = Clues(cluster or inventory(len(facts)), facts, {}, vitals(facts), silent_logs, comparison=(), now_s=NOW_S)
+    return replace(usual, **changes)
+
+
+def check_result(findings, hosts=(), **changes):
+    """Return the result of `check` on a cluster that is fine."""
+    return CheckResult(findings, hosts, diagnose(clues(masters(quorum=True))), **changes)
