@@ -297,7 +297,7 @@ def cluster_uid(metadata: BackupMetadata | ScheduledBackupMetadata | None) -> st
     return metadata.kube_system_uid if metadata else ""
 
 
-def _has_replaced(
+def has_replaced(
     new: BackupMetadata | ScheduledBackupMetadata | None, old: BackupMetadata | ScheduledBackupMetadata | None
 ) -> bool:
     """Return whether the newer backup is of another cluster, or of an etcd that has lost the older one's data.
@@ -317,13 +317,13 @@ def _has_replaced(
 
 def replaced_backup(backups: Iterable[StoredBackup], new: BackupMetadata) -> StoredBackup | None:
     """Return the newest good backup of a cluster that the one in ``new`` has replaced, if there is one."""
-    replaced = (backup for backup in backups if backup.good and _has_replaced(new, backup.metadata))
+    replaced = (backup for backup in backups if backup.good and has_replaced(new, backup.metadata))
     return max(replaced, key=lambda backup: backup.taken_at_s, default=None)
 
 
 def _count_successors(backup: StoredBackup, newer_backups: Iterable[StoredBackup]) -> int:
     """Count the newer backups that can stand in for this one. Those of an etcd that was empty for a while cannot."""
-    return sum(not _has_replaced(newer.metadata, backup.metadata) for newer in newer_backups)
+    return sum(not has_replaced(newer.metadata, backup.metadata) for newer in newer_backups)
 
 
 def backups_to_remove(
@@ -348,7 +348,7 @@ def backups_to_remove(
         key=lambda backup: backup.taken_at_s,
         reverse=True,
     )
-    good = [backup for backup in good if not _has_replaced(good[0].metadata, backup.metadata)]
+    good = [backup for backup in good if not has_replaced(good[0].metadata, backup.metadata)]
     too_many = [
         backup
         for index, backup in enumerate(good)

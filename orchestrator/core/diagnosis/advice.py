@@ -55,7 +55,21 @@ def diagnose(clues: Clues, findings: Sequence[Finding] = ()) -> Diagnosis:
         sentences += ("The backup is encrypted, and needs --identity FILE.",)
     if step and step.command in ("plan", "restore") and _is_blocked(verdict.if_lost or verdict, state, findings):
         return Diagnosis(state, verdict, (*sentences, "Resolve the blockers first."), None, (("then", step),))
+    if step and verdict.step is Remedy.JOIN and (disable := _disable_authentication(state, clues)):
+        sentences += ("etcd's authentication must be off for that. Enable it again afterwards.",)
+        return Diagnosis(state, verdict, sentences, None, (("first", disable), ("then", step)))
     return Diagnosis(state, verdict, sentences, step, choices)
+
+
+def _disable_authentication(state: ClusterState, clues: Clues) -> NextStep | None:
+    facts = _etcdctl_master(state, clues)
+    if clues.is_aided or not (facts.member.live and facts.member.live.requires_user):
+        return None
+    return _run_on(facts.host, etcdctl_command(facts, "auth", "disable"), clues)
+
+
+def _etcdctl_master(state: ClusterState, clues: Clues) -> HostFacts:
+    return max((clues.facts[member.host] for member in state.serving), key=lambda facts: facts.member.etcdctl)
 
 
 def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | None:
@@ -72,7 +86,7 @@ def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | 
             is_serving = state.member(verdict.hosts[0]).serves
             return suggest_command("join", verdict.hosts[0], override=["member-healthy"] if is_serving else None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:
-            facts = max((clues.facts[member.host] for member in state.serving), key=lambda facts: facts.member.etcdctl)
+            facts = _etcdctl_master(state, clues)
             return _run_on(facts.host, _etcdctl_script(verdict, state, facts, clues), clues)
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)

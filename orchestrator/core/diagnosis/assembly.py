@@ -6,14 +6,21 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import replace
 
+from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S, find_data_loss
 from orchestrator.core.diagnosis.members import find_rivals, read_members
 from orchestrator.core.diagnosis.roster import read_roster
 from orchestrator.core.diagnosis.services import read_services
-from orchestrator.core.diagnosis.sources import backup_sources, copy_sources, member_sources, named_source
+from orchestrator.core.diagnosis.sources import (
+    backup_sources,
+    copy_sources,
+    is_our_backup,
+    member_sources,
+    named_source,
+)
 from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Data, SourceKind
-from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.text import format_utc, shell_line
 
 _FRESH_BACKUP_S = 600
@@ -47,9 +54,15 @@ def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, Hos
         loss=loss,
         alarms=frozenset().union(*alarms) if alarms else None,
         data_agrees=_data_agrees(clues) if len(serving) > 1 else True,
-        has_fresh_backup=any(clues.now_s - backup.taken_at_s < _FRESH_BACKUP_S for backup in clues.backups.values()),
+        has_fresh_backup=any(_is_fresh(backup, views[0], clues) for backup in clues.backups.values()),
         young_s=age_s if 0 < age_s < NEW_CLUSTER_S else 0,
     )
+
+
+def _is_fresh(backup: StoredBackup, live: LiveMember, clues: Clues) -> bool:
+    if live.kube_system_uid and cluster_uid(backup.metadata) not in ("", live.kube_system_uid):
+        return False
+    return bool(is_our_backup(clues, backup)) and clues.now_s - backup.taken_at_s < _FRESH_BACKUP_S
 
 
 def _data_agrees(clues: Clues) -> Answer:

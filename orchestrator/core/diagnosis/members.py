@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.core.checks.health import etcdctl_command
-from orchestrator.core.diagnosis.causes import find_etcd_cause, find_unserving_cause
+from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.roster import Roster
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.hosts.earlier_data import EarlierData
-from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.host_facts import HostFacts, has_started
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
 
@@ -36,8 +37,16 @@ def _as_listed(name: str, roster: Roster) -> Member:
     """Without a list, every master is taken to vote."""
     if roster.view is None:
         return Member(name)
-    key = roster.keys.get(name, "")
-    return Member(name, roster.view.ids.get(key, ""), votes=bool(key) and key not in roster.view.learners)
+    if name not in roster.keys:
+        return Member(name, votes=False)
+    key = roster.keys[name]
+    return Member(
+        name,
+        roster.view.ids.get(key, ""),
+        votes=key not in roster.view.learners,
+        is_learner=key in roster.view.learners,
+        has_started=has_started(key, roster.view.members[key]),
+    )
 
 
 def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
@@ -72,15 +81,46 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
     )
     if not member.configured:
         data, fault = _without_settings(facts, clues, is_running=bool(member.running))
-        return replace(member, data=data, fault=fault, serves=False if data is Data.ABSENT else None)
+        is_down = data is Data.ABSENT or links.is_heard(member.host) is False
+        return replace(member, data=data, fault=fault, serves=False if is_down else None)
     if reason := _why_foreign(facts, roster):
         data, fault = Data.FOREIGN, Cause(reason, outlook=Outlook.REJECTED)
     elif member.running:
         data, running_fault = _while_running(member, clues, roster)
-        return replace(member, data=data, fault=running_fault or links.fault_of(member.host))
+        if link_fault := links.fault_of(member.host):
+            link_fault = _outdated_peer_url(member, clues, roster) or link_fault
+        return replace(member, data=data, fault=running_fault or link_fault)
+    elif not roster.serving(clues) and (obstacle := _obstacle_to_first_start(member, clues)):
+        return replace(member, fault=obstacle)
     else:
         data, fault = _while_down(facts, clues)
     return replace(member, data=data, fault=fault)
+
+
+def _outdated_peer_url(member: Member, clues: Clues, roster: Roster) -> Cause | None:
+    """Notice a new address in a member's settings, which does not change the one in the cluster's list."""
+    etcd = clues.facts[member.host].member.config
+    listed = roster.peer_urls(clues)[member.host]
+    if etcd is None or listed in etcd.peer_urls.split(","):
+        return None
+    summary = f"etcd has the peer URL {etcd.peer_url}, but the others look for it at {listed}"
+    serving = [facts.member.config.client_url for facts in roster.serving(clues).values() if facts.member.config]
+    if not serving:
+        return Cause(summary, "give it the old address again: etcd needs a quorum to accept a new one")
+    update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
+    return Cause(
+        summary, "tell them the new one", etcdctl_command(clues.facts[member.host], *update, endpoints=serving)
+    )
+
+
+def _obstacle_to_first_start(member: Member, clues: Clues) -> Cause | None:
+    """Return what to repair on a member that has never run, and so has lost no data."""
+    facts = clues.facts[member.host]
+    symptoms = clues.etcd_symptoms(member.host)
+    if member.has_started or facts.volume.members_on_disk or symptoms is None:
+        return None
+    cause = find_cause(ControlPlaneComponent.ETCD, clues.inventory.host(member.host), facts, symptoms)
+    return cause if cause.has_repair else None
 
 
 def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tuple[Data, Cause]:
@@ -92,9 +132,10 @@ def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tu
         return Data.ABSENT, Cause("there are neither settings nor data of etcd", outlook=Outlook.LOST)
     reason = f": {faults[0].what}" if faults else ""
     command = shell_line(("ls", "-la", clues.inventory.host(facts.host).paths.manifests))
-    return Data.UNKNOWN, Cause(
-        f"the settings of etcd cannot be read{reason}", "correct them, or put them back", command
-    )
+    remedy = "correct them, or put them back"
+    if not (has_traces or symptoms):
+        remedy += "; if the host was reset, `put-back` brings its files from a backup, and `restore` its data"
+    return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, command)
 
 
 def _why_foreign(facts: HostFacts, roster: Roster) -> str:

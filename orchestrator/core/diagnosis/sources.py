@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 
-from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid, has_replaced
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.symptoms import WalFiles
 
@@ -23,10 +24,20 @@ def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
         is_unreadable = member.fault is not None and member.fault.outlook is Outlook.LOST
         if facts.volume.members_on_disk and not is_unreadable:
             # etcd touches even a database that it rejects, so that one's time says nothing.
-            written_s = 0 if member.needs_new_data else member.written_s
+            written_s = 0 if member.needs_new_data else _written_s(member, clues)
             yield Source(SourceKind.MEMBER, address, True, written_s, wal_until_s or member.written_s)
         elif symptoms and symptoms.wal and symptoms.wal.is_whole:
             yield Source(SourceKind.WAL, address, True, 0, wal_until_s)
+
+
+def _written_s(member: Member, clues: Clues) -> float:
+    """Whatever its host's clock says, a member is as new as each backup whose revision it has reached."""
+    reached = (
+        backup.taken_at_s
+        for backup in clues.backups.values()
+        if isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision
+    )
+    return max((member.written_s, *reached))
 
 
 def copy_sources(clues: Clues) -> Iterator[Source]:
@@ -40,7 +51,20 @@ def copy_sources(clues: Clues) -> Iterator[Source]:
 def backup_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
     for address, backup in clues.backups.items():
         until_s = _wal_until(clues, members, backup.taken_at_s, is_archived=backup.has_wal_base)
-        yield Source(SourceKind.BACKUP, address, is_our_backup(clues, backup), backup.taken_at_s, until_s)
+        is_ours = is_our_backup(clues, backup)
+        if is_ours and not any(member.serves for member in members) and _may_be_of_emptied_cluster(clues, backup):
+            is_ours = None
+        yield Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
+
+
+def _may_be_of_emptied_cluster(clues: Clues, backup: StoredBackup) -> bool:
+    """Return whether the backup's data has only lately taken the place of other data: a schedule goes on regardless."""
+    uid = cluster_uid(backup.metadata)
+    ours = [other for other in clues.backups.values() if is_our_backup(clues, other)]
+    alike = (other.taken_at_s for other in ours if uid and cluster_uid(other.metadata) == uid)
+    first_s = min(alike, default=backup.taken_at_s)
+    recent = (other for other in ours if backup.taken_at_s - NEW_CLUSTER_S < other.taken_at_s < first_s)
+    return any(has_replaced(backup.metadata, other.metadata) for other in recent)
 
 
 def named_source(clues: Clues, members: Sequence[Member]) -> Source | None:

@@ -67,6 +67,7 @@ class Member:
         reachable: Whether the host could be examined. Null if it answered, but was too slow or refused the login.
         is_lost: The operator has declared the machine lost, and nothing contradicts that.
         votes: Whether it counts towards this cluster's quorum.
+        has_started: False if it was added to the cluster, but has never run.
         serves: Whether it is part of this cluster's working quorum.
         reaches_peers: Whether it and the other running members reach each other's peer ports.
         written_s: When its data was last written, in seconds since 1970; 0 if that is unknown.
@@ -81,6 +82,8 @@ class Member:
     running: Answer = None
     cluster_id: str = ""
     votes: bool = True
+    is_learner: bool = False
+    has_started: bool = True
     serves: Answer = None
     reaches_peers: Answer = None
     data: Data = Data.UNKNOWN
@@ -92,6 +95,10 @@ class Member:
     def needs_new_data(self) -> bool:
         """Whether there is evidence that justifies replacing its data."""
         return self.is_lost or self.data not in (Data.SOUND, Data.UNKNOWN)
+
+    @property
+    def is_listed(self) -> bool:
+        return self.votes or self.is_learner
 
     @property
     def is_silent(self) -> bool:

@@ -65,6 +65,9 @@ def decide(state: ClusterState) -> Verdict:
         return Verdict(Remedy.CONTINUE_RUN)
     if state.rivals:
         return Verdict(Question.WHICH_CLUSTER)
+    # Every other step may restart a member, which then loses what it serves from deleted files.
+    if _detached(state) and not state.has_fresh_backup:
+        return Verdict(Remedy.BACK_UP, _detached(state))
     # Expired certificates make sound members look dead, and a restore does not renew them.
     certificates = [service for service in state.services if service.kind is ServiceKind.CERTIFICATES]
     if renewal := next(_repairs(certificates), None):
@@ -74,7 +77,8 @@ def decide(state: ClusterState) -> Verdict:
 
 def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     """Yield what there is to do, most urgent first."""
-    yield from _save_detached_data(state)
+    if _detached(state) and len(state.voters) == 1:
+        yield _restore(state)
     yield from _undo_loss(state)
     kept = [member for member in state.members if not member.needs_new_data]
     yield from _repairs(kept)
@@ -132,13 +136,8 @@ def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
         yield Verdict(Question.WHICH_HOST, strangers)
 
 
-def _save_detached_data(state: ClusterState) -> Iterator[Verdict]:
-    """Save what a member serves from deleted files, which it loses when it stops."""
-    detached = _hosts(member for member in state.serving if member.data is Data.ABSENT)
-    if detached and not state.has_fresh_backup:
-        yield Verdict(Remedy.BACK_UP, detached)
-    elif detached and len(state.voters) == 1:
-        yield _restore(state)
+def _detached(state: ClusterState) -> tuple[str, ...]:
+    return _hosts(member for member in state.serving if member.data is Data.ABSENT)
 
 
 def _undo_loss(state: ClusterState) -> Iterator[Verdict]:
@@ -154,10 +153,10 @@ def has_no_agreed_data(state: ClusterState) -> bool:
 
 
 def _replace_members(state: ClusterState) -> Iterator[Verdict]:
-    """Etcd adds a member only while it hears from every other voter, so the other broken ones must leave first."""
+    """Etcd adds a member only if it hears every voter and has no learner, so other broken ones must leave first."""
     broken = [member for member in state.members if member.needs_new_data]
     yield from (Verdict(Remedy.REMOVE_MEMBER, (member.host,)) for member in broken if not member.in_inventory)
-    down = [member for member in state.voters if not member.serves]
+    down = [member for member in state.members if member.is_listed and not member.serves]
     if not all(member.needs_new_data for member in down):
         return
     joinable = [member for member in broken if member.reachable]

@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Member, Service, ServiceKind, Source, SourceKind
+from orchestrator.core.diagnosis.state import (
+    Cause,
+    ClusterState,
+    Data,
+    Member,
+    Service,
+    ServiceKind,
+    Source,
+    SourceKind,
+)
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data
 from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
 
@@ -40,8 +49,12 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
     count = len(state.serving)
     share = "" if count == len(state.members) else f"{count} of "
     serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'serves', 'serve')}"
-    if verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
+    may_be_corrupt = "CORRUPT" in (state.alarms or ()) and isinstance(verdict.step, Question)
+    if may_be_corrupt or verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
         return f"The data is at risk, although {serving}."
+    unseen = [member.host for member in state.members if not (member.is_listed or member.reachable or member.is_lost)]
+    if len(unseen) >= count:
+        return f"{serving}, but etcd does not list {join_names(unseen)}, which may have other data."
     return f"No restore is needed: {serving}{', and the control plane is fine' if verdict.step is Remedy.NONE else ''}."
 
 
@@ -61,16 +74,19 @@ def _will_serve(member: Member) -> bool:
 
 
 def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
-    """Yield the verdict's own cause last, next to its remedy. Of hosts that share a cause, one has its log quoted."""
-    parts: tuple[Member | Service, ...] = (*state.members, *state.services)
+    """Yield the verdict's own cause last, next to its remedy. Only the last has its log quoted, to fit a screen."""
+    # Among rivals, nothing shows which side is the foreign one.
+    members = (member for member in state.members if not (state.rivals and member.data is Data.FOREIGN))
+    parts: tuple[Member | Service, ...] = (*members, *state.services)
     groups: dict[str, tuple[Cause, list[str]]] = {}
     for part in parts:
         if part.fault:
             groups.setdefault(part.fault.summary, (part.fault, []))[1].append(part.host)
     own = verdict.cause.summary if verdict.cause else ""
-    for summary in sorted(groups, key=lambda summary: summary == own)[-_MAX_CAUSES:]:
+    shown = sorted(groups, key=lambda summary: summary == own)[-_MAX_CAUSES:]
+    for summary in shown:
         cause, hosts = groups[summary]
-        yield f"On {join_names(list(dict.fromkeys(hosts)))}, {cause.what}."
+        yield f"On {join_names(list(dict.fromkeys(hosts)))}, {cause.what if summary == shown[-1] else summary}."
 
 
 def _remarks(state: ClusterState) -> Iterator[str]:
@@ -111,7 +127,8 @@ def _runs_other_cluster(member: Member) -> bool:
 
 def _restore(state: ClusterState, source: Source) -> str:
     if source.kind is not SourceKind.BACKUP:
-        return f"Continue from the newest data, {source.address} of {format_utc(source.newness[0])}."
+        date = f" of {format_utc(source.newness[0])}" if source.newness[0] else ""
+        return f"Continue from the newest data, {source.address}{date}."
     name = "the named snapshot" if source is state.named else f"the backup of {format_utc(source.written_s)}"
     if state.loss and state.loss.at:
         return f"Restore {name}, with the writes up to the deletion."
@@ -128,9 +145,9 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHICH_CLUSTER:
             return "Nothing shows which data is the right one. Choose it, and restore it on all masters."
         case Question.WHICH_HOST:
-            return (
-                f"etcd also lists {hosts}. Add the host to the inventory; if it is gone for good, say so with --gone."
-            )
+            has_started = any(state.member(host).has_started for host in verdict.hosts)
+            which = "which etcd also lists" if has_started else "which was added to etcd but has never started"
+            return f"Find {hosts}, {which}. Add the host to the inventory; if it is gone for good, say so with --gone."
         case Question.WHICH_NEW_MACHINE if state.has_quorum:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:

@@ -16,12 +16,19 @@ _ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # a 
 
 
 def url_host(url: str) -> str:
-    return urlsplit(url).hostname or ""
+    """Return the host of a URL; empty if the URL is malformed."""
+    try:
+        return urlsplit(url).hostname or ""
+    except ValueError:
+        return ""
 
 
 def url_port(url: str) -> int:
-    """Return the port of a URL, or the default port of its scheme."""
-    return urlsplit(url).port or (443 if url.startswith("https:") else 80)
+    """Return the port of a URL, or the default port of its scheme; 0 if the URL is malformed."""
+    try:
+        return urlsplit(url).port or (443 if url.startswith("https:") else 80)
+    except ValueError:
+        return 0
 
 
 def url_ports(urls: str) -> frozenset[int]:

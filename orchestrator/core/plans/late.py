@@ -104,7 +104,4 @@ def _are_local(urls: Sequence[str], bound_address: str, port: int, facts: HostFa
             return all(address == bound_address for address in addresses)
         return all(is_loopback(address) or address in facts.machine.own_addresses for address in addresses)
 
-    try:
-        return bool(urls) and all(is_local(url_host(url)) and url_port(url) == port for url in urls)
-    except ValueError:  # not a URL
-        return False
+    return bool(urls) and all(is_local(url_host(url)) and url_port(url) == port for url in urls)
