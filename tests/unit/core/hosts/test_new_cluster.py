@@ -6,9 +6,12 @@ from dataclasses import replace
 
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.checks.quorum import check_quorum
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.verdict import Remedy, Verdict
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from tests.support.builders import altered, inventory, masters
+from tests.support.clues import clues
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 
@@ -51,7 +54,7 @@ def test_new_cluster_is_neither_a_quorum_nor_a_backup_source() -> None:
     assert backup_candidates(facts) == ()
     findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
     assert set(findings) == {"new-cluster", "member-down", "quorum-lost"}
-    assert "`salvage`" in findings["new-cluster"].remedy
+    assert diagnose(clues(facts)).state.newest_source.address.startswith("master-2:")
     assert "no etcd member responds" in findings["quorum-lost"].what
 
 
@@ -60,4 +63,4 @@ def test_join_is_suggested_if_the_other_members_are_healthy() -> None:
     assert {host_facts.host for host_facts in backup_candidates(facts)} == {"master-2", "master-3"}
     findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
     assert set(findings) == {"new-cluster", "quorum-healthy"}
-    assert "`join master-1`" in findings["new-cluster"].remedy
+    assert diagnose(clues(facts)).verdict == Verdict(Remedy.JOIN, ("master-1",))
