@@ -23,7 +23,7 @@ from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Data,
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.text import format_utc, shell_line
 
-_FRESH_BACKUP_S = 600
+_FRESH_BACKUP_S = 120
 
 
 def assemble_state(clues: Clues) -> ClusterState:

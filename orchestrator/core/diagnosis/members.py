@@ -8,6 +8,7 @@ from orchestrator.core.checks.health import etcdctl_command
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
+from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.roster import Roster
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.hosts.earlier_data import EarlierData
@@ -195,11 +196,13 @@ def find_rivals(clues: Clues, roster: Roster) -> tuple[tuple[str, ...], ...]:
     if not roster.sides:
         return ()
     own, *others = roster.sides
+    # Even damaged data may be worth more than that of a cluster which has just started empty.
+    is_established = not may_be_new(clues.facts[own.hosts[0]], clues.now_s)
     stopped = [
         name
         for name, facts in clues.masters.items()
         if name not in roster.keys and not (facts.member.live or facts.member.started_new_cluster)
-        if not _is_discarded(facts, clues)
+        if facts.volume.members_on_disk and not (is_established and _while_down(facts, clues)[0] is Data.DAMAGED)
     ]
     groups = [own.hosts, *(side.hosts for side in others), *([stopped] if stopped else [])]
     serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
@@ -213,7 +216,3 @@ def find_rivals(clues: Clues, roster: Roster) -> tuple[tuple[str, ...], ...]:
         for side, revision in zip(others, restored_to[1:], strict=False)
     )
     return () if is_clear and not is_superseded else tuple(map(tuple, groups))
-
-
-def _is_discarded(facts: HostFacts, clues: Clues) -> bool:
-    return not facts.volume.members_on_disk or _while_down(facts, clues)[0] is Data.DAMAGED

@@ -41,8 +41,11 @@ def suspect_new_clusters(facts_by_host: Mapping[str, HostFacts]) -> Iterator[New
         if live is None or len(live.members) >= len(masters) or not _UID.fullmatch(live.kube_system_uid or ""):
             continue
         for other, peer in masters.items():
-            if peer.member.cluster_id != live.cluster_id and peer.volume.members_on_disk and peer.member.config:
-                values = {"database": f"{peer.member.config.member_path}/snap/db", "uid": str(live.kube_system_uid)}
+            etcd = peer.member.config
+            # The founder of a cluster gets the old cluster id again.
+            is_fellow = etcd and peer.member.cluster_id == live.cluster_id and etcd.member in live.members
+            if etcd and other != name and peer.volume.members_on_disk and not is_fellow:
+                values = {"database": f"{etcd.member_path}/snap/db", "uid": str(live.kube_system_uid)}
                 query = Script(file="observe/has_namespace.sh", values=values, timeout_s=timeouts.QUERY_S)
                 yield NewClusterSuspicion(name, other, query)
 

@@ -361,3 +361,8 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
 
 def test_members_that_run_without_a_quorum_keep_their_data():
     assert "Nothing shows that its data is damaged" in diagnosis(without_quorum())[0]
+
+
+def test_damaged_members_do_not_join_a_cluster_that_has_just_started():
+    facts = masters() | new_cluster()
+    assert diagnosis(facts, symptoms=logged("damaged-wal"))[0].startswith("The masters are not one cluster")
