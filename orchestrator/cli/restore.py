@@ -10,11 +10,11 @@ import typer
 from orchestrator.adapters.screen.check_tables import print_check, print_verdict
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.replay.snapshot import Confirmation
 from orchestrator.app.restore import commands as use_cases
 from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.restore.planning import PlanRequest
 from orchestrator.app.restore.saved_plan import read_plan
+from orchestrator.app.restore.source import parse_source
 from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
@@ -22,6 +22,7 @@ from orchestrator.cli import options
 from orchestrator.cli.exit import run_command, show, show_around_error
 
 commands = typer.Typer()
+Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
 
 
 @commands.command()
@@ -63,6 +64,7 @@ def plan(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
+    salvage: Salvage = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -97,10 +99,11 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o my.plan
     """
-    typed, overrides = options.required_snapshot("plan", snapshot, place), frozenset(override or ())
-    source = SnapshotRequest.parse(
-        typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
+    overrides = frozenset(override or ())
+    typed = (
+        options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
     )
+    source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
     wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
@@ -122,6 +125,7 @@ def restore(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
+    salvage: Salvage = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -150,10 +154,11 @@ def restore(
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
-    typed, overrides = options.required_snapshot("restore", snapshot, place), frozenset(override or ())
-    source = SnapshotRequest.parse(
-        typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
+    overrides = frozenset(override or ())
+    typed = (
+        options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
     )
+    source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
     wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
     request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity), dry_run)
     session = Session(

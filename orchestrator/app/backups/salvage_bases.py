@@ -87,7 +87,8 @@ class Bases:
     def _needs_scheduled_backups(self) -> bool:
         if not self.search.is_complete:
             return True
-        has_majority = len(self.remains.candidates) > len(self.cluster.inventory.masters) // 2
+        inventory = self.cluster.inventory
+        has_majority = 2 * len(self.remains.candidates) > len(inventory.masters) + len(inventory.left_out)
         return not self.request.only_host and may_have_newer_backup(self.search.wanted_wals, has_majority=has_majority)
 
     def _is_wanted(self, database: StoredDatabase) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 from orchestrator.app.snapshots import SnapshotRequest
@@ -12,6 +13,11 @@ from orchestrator.core.replay.salvage_bases import (
 )
 from orchestrator.core.replay.sources import SourceKind, WalSource
 from orchestrator.errors import UsageError
+
+
+def new_salvage_path() -> Path:
+    """Return a name in the working directory for the file that `--salvage` keeps."""
+    return Path(f"salvaged-{datetime.now(UTC):%Y%m%dt%H%M%Sz}.db")
 
 
 @dataclass(frozen=True, slots=True)

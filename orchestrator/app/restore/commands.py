@@ -8,10 +8,11 @@ from pathlib import Path
 
 from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
+from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
+from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import load_snapshot
+from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan import PlanPreview
@@ -29,14 +30,14 @@ class PreviewRequest:
     runbook: Path | None = None
 
     def __post_init__(self) -> None:
-        if self.runbook and self.plan.snapshot.replay:
+        if self.runbook and isinstance(self.plan.snapshot, SnapshotRequest) and self.plan.snapshot.replay:
             raise UsageError(
                 "--runbook does not work with --at: write a snapshot with `snapshot replay`, and plan from that file"
             )
 
 
 async def preview_restore(request: PreviewRequest, session: Session) -> PlanPreview:
-    source = await load_snapshot(request.plan.snapshot, session)
+    source = await load_source(request.plan.snapshot, session)
     preview = await make_plan(request.plan, source, await session.cluster())
     if request.out:
         write_plan(preview.plan, request.out)
@@ -65,8 +66,7 @@ def _suggest_saving(command: str, plan: Plan, out: str = "") -> NextStep | None:
 
 
 async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
-    await confirm_plan(session, plan, rows, _suggest_saving("plan", plan))
-    await confirm_destroyed(session, plan.inventory.left_out)
+    await confirm_plan(session, plan, rows, _suggest_saving("plan", plan), left_out=plan.inventory.left_out)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class RestoreRequest:
 
 
 async def restore(request: RestoreRequest, session: Session) -> CompletedRun | PlanPreview:
-    source = await load_snapshot(request.plan.snapshot, session)
+    source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
     preview = await make_plan(request.plan, source, cluster)
     rows = preview.rows if preview.lists_objects else ()

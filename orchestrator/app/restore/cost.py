@@ -22,7 +22,7 @@ from orchestrator.core.cost.comparison import (
     lost_history_s,
     merge_namespaces,
 )
-from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
@@ -96,7 +96,7 @@ async def compute_cost(
     contents, member = scan.contents, newest_serving_member(facts_by_host)
     now_s = cluster.clock.time()
     # If the cluster is down, the lost period ends at its last write instead of at the current time.
-    end_s = now_s if member else last_database_write(facts_by_host)[0] or now_s
+    end_s = now_s if member and member.member.has_quorum else last_database_write(facts_by_host)[0] or now_s
     cost = Cost(
         snapshot_clock_utc=contents.newest_renewal_utc,
         lost_s=lost_history_s(contents, end_s),
@@ -107,6 +107,9 @@ async def compute_cost(
     if replay and not (member and (member.member.has_quorum or member.member.revision > replay.revision)):
         lost_s = None if replay.revision == replay.end_revision and not replay.end_note else cost.lost_s
         return DetailedCost(cost.model_copy(update={"reason": "no member has later data", "lost_s": lost_s}))
+    if member and is_only_behind(member, scan.facts):
+        reason = f"{member.host} has no quorum, and nothing that is newer than the snapshot"
+        return DetailedCost(cost.model_copy(update={"reason": reason, "lost_s": None}))
     if member is None:
         return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
     comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.rehearsal.etcd import tool_version
+from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.diagnosis import add_remedy
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
@@ -54,7 +55,7 @@ class PlanRequest:
         lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
     """
 
-    snapshot: SnapshotRequest
+    snapshot: SnapshotRequest | SalvageRequest
     overrides: frozenset[str] = frozenset()
     strategy: str = ""
     tool: Path | None = None
@@ -65,7 +66,9 @@ class PlanRequest:
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
     overrides, take_over = request.overrides, request.take_over
-    strategy_name = resolve_strategy(cluster, request.strategy)
+    # An agent would keep the lost masters in the member list, where a minority has no quorum.
+    needs_manual = source.salvage_losses and len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
+    strategy_name = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
     uploaded_tool = describe_tool(request.tool) if request.tool else None
     scan = scan_snapshot(cluster, source.path, overrides)
     _refuse_unconfirmed_replay(source, scan)
@@ -75,7 +78,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         cluster, scan.facts, overrides, method, backup_metadata=source.metadata, nodes=scan.nodes
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
-    refuse_blocked(preflight.findings, {"snapshot": source.address, "at": source.point})
+    refuse_blocked(preflight.findings, {"snapshot": source.address, "at": source.point, "salvage": None})
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing, findings = await asyncio.gather(
@@ -83,6 +86,8 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
         add_remedy(cluster, preflight.observation, preflight.findings, source.address),
     )
+    if source.salvage_losses:  # those say it more exactly
+        findings = tuple(finding for finding in findings if finding.name != "no-quorum")
     preflight = replace(preflight, findings=findings)
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
@@ -90,7 +95,8 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
     live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
-    fields["wal_hint"] = "" if source.replay else describe_roll_forward(scan.facts, wals, live_revision)
+    has_used_wal = source.replay or source.salvage_losses
+    fields["wal_hint"] = "" if has_used_wal else describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
 
@@ -136,7 +142,7 @@ def _plan_restore(
         replay=source.replay,
         findings=(*preflight.findings, *check_other_machines(inventory, scan.contents)),
         lost=(
-            *describe_data_loss(scan.facts, facts_by_host, source.replay),
+            *(source.salvage_losses or describe_data_loss(scan.facts, facts_by_host, source.replay)),
             *describe_tenant_loss(scan.contents.tenants),
             *left_out_warnings(inventory, strategy, members),
         ),

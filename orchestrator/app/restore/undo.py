@@ -20,7 +20,7 @@ from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
+from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
@@ -96,8 +96,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
         next_step = suggest_command(planned.kind, *named, override=planned.plan.overrides)
         return preview_plan(session, planned.plan, next_step)
-    await confirm_plan(session, planned.plan)
-    await confirm_destroyed(session, cluster.inventory.left_out)
+    await confirm_plan(session, planned.plan, left_out=cluster.inventory.left_out)
     return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
 
 

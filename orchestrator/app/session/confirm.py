@@ -15,6 +15,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.text import agree
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import NextStep, NotConfirmedError, suggest_retry
 
@@ -25,46 +26,68 @@ def preview_plan(session: Session, plan: Plan, next_step: NextStep | None = None
 
 
 async def confirm_plan(
-    session: Session, plan: Plan, cost_rows: Sequence[ResourceCost] = (), saving: NextStep | None = None
+    session: Session,
+    plan: Plan,
+    cost_rows: Sequence[ResourceCost] = (),
+    saving: NextStep | None = None,
+    *,
+    left_out: Sequence[Host] = (),
 ) -> None:
     """Print the plan, with every object of ``cost_rows`` by name, and require the cluster's name.
 
-    ``saving`` is the command that plans a restore which loses less.
+    ``saving`` is the command that plans a restore which loses less. The old disks of the masters in ``left_out`` must
+    be confirmed to be gone.
     """
     with session.reporter.suspended():
         preview = replace(preview_plan(session, plan), rows=cost_rows, lists_objects=True)
         print_plan(stderr_console(), replace(preview, saving_step=saving, render=session.render))
-        await confirm_name(plan.inventory.cluster, session.confirm, saving)
-
-
-async def confirm_name(name: str, confirm: str | None, saving: NextStep | None = None) -> None:
-    """Require the cluster's name, either in ``confirm`` or typed on a terminal."""
-    if confirm is None and sys.stdin.isatty():
-        try:
-            confirm = await ask(f"Type the cluster's name to confirm ({name}): ")
-        except asyncio.CancelledError:
-            raise interruption_error("interrupted: this command has changed nothing") from None
-    if confirm is None and saving:
-        raise NotConfirmedError(
-            f"not confirmed: no terminal to ask on; to accept the loss, add --confirm {name}", saving
-        )
-    if confirm is None:
-        raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry(confirm=name))
-    refuse_wrong_name(name, confirm)
+        await confirm_name(plan.inventory.cluster, session.confirm, saving, _undestroyed(session, left_out))
 
 
 async def confirm_destroyed(session: Session, left_out: Sequence[Host]) -> None:
-    """Require that the operator names each left-out master, with `--destroyed` or on a terminal."""
-    for name in (host.name for host in left_out if host.name not in (session.destroyed or ())):
-        typed_name = ""
-        if sys.stdin.isatty():
-            with session.reporter.suspended():
-                typed_name = await ask(
-                    f"If {name} ever starts on its old disk, it can join the restored cluster and corrupt it. If the "
-                    f"host is destroyed, or that disk is permanently removed, type its name ({name}): "
-                )
-        if typed_name != name:
-            raise NotConfirmedError(
-                f"not confirmed: {name} is left out, but its old disk may still exist",
-                suggest_retry(destroyed=[name]),
-            )
+    """Require the confirmation for left-out masters alone, in a command that needs no other."""
+    name = session.inventory.cluster
+    if hosts := _undestroyed(session, left_out):
+        with session.reporter.suspended():
+            await confirm_name(name, name, undestroyed=hosts)
+
+
+def _undestroyed(session: Session, left_out: Sequence[Host]) -> list[str]:
+    return [host.name for host in left_out if host.name not in (session.destroyed or ())]
+
+
+async def confirm_name(
+    name: str, confirm: str | None, saving: NextStep | None = None, undestroyed: Sequence[str] = ()
+) -> None:
+    """Ask once for all that the options have not confirmed. Without a terminal, name every missing option."""
+    refuse_wrong_name(name, confirm)
+    if confirm and not undestroyed:
+        return
+    if not sys.stdin.isatty():
+        raise _missing_options(name, confirm, saving, undestroyed)
+    warning = ""
+    if undestroyed:
+        warning = (
+            "A left-out master that starts on its old disk can corrupt the cluster.\n"
+            f"Go on only if that can never happen to {', '.join(undestroyed)}.\n"
+        )
+    try:
+        refuse_wrong_name(name, await ask(f"{warning}Type the cluster's name to confirm ({name}): "))
+    except asyncio.CancelledError:
+        raise interruption_error("interrupted: this command has changed nothing") from None
+
+
+def _missing_options(
+    name: str, confirm: str | None, saving: NextStep | None, undestroyed: Sequence[str]
+) -> NotConfirmedError:
+    reasons = [] if confirm else ["no terminal to ask on"]
+    retry = suggest_retry() if confirm else suggest_retry(confirm=name)
+    if undestroyed:
+        clause = agree(len(undestroyed), "is left out, but its old disk", "are left out, but their old disks")
+        reasons.append(f"{', '.join(undestroyed)} {clause} may still exist")
+        retry = retry.with_options(destroyed=undestroyed)
+    if saving and not confirm:
+        destroyed = "".join(f" --destroyed {host}" for host in undestroyed)
+        reasons.append(f"to accept the loss, add --confirm {name}{destroyed}")
+        retry = saving
+    return NotConfirmedError(f"not confirmed: {'; '.join(reasons)}", retry)

@@ -30,6 +30,7 @@ class ReadableSnapshot:
         point: The value of `--at` that selects the same moment again, if the file is of a chosen moment.
         spool: The spool that has the file, if it is a copy.
         facts: What was read back from a replayed file.
+        salvage_losses: What the file lacks, if this command has salvaged it.
     """
 
     path: Path
@@ -40,6 +41,7 @@ class ReadableSnapshot:
     point: str = ""
     spool: Spool | None = None
     facts: SnapshotFacts | None = None
+    salvage_losses: tuple[str, ...] = ()
 
 
 @contextmanager

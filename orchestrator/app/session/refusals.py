@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.text import join_names
+from orchestrator.core.report.findings import CLUSTER_LABEL, group_findings
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import Change, LockedError, RefusedError, suggest_command, suggest_variant
 
@@ -39,13 +39,16 @@ def refuse_blocked(
     needs besides the typed options.
     """
     if blocking := blockers(tuple(findings)):
-        first = blocking[0]
-        host_prefix = f"{first.host or join_names(first.hosts)}: " if first.host or first.hosts else ""
-        more = f" (and {len(blocking) - 1} more)" if len(blocking) > 1 else ""
-        remedy = f"; {first.remedy}" if first.remedy else ""
-        # `check` removes no blocker. It only lists the others, and only those of a restore.
-        next_step = suggest_variant("check", **restore) if restore and more else None
+        lines = [_describe(hosts, finding) for hosts, finding in group_findings(blocking)]
+        # `check` removes no blocker. But several of them may have one cause, which it can name.
+        next_step = suggest_variant("check", **restore) if restore and len(blocking) > 1 else None
         # The operator may really intend to restore a healthy cluster, so suggest the override.
         if restore and [finding.name for finding in blocking] == ["quorum-healthy"]:
             next_step = suggest_variant("plan", **restore).with_options(override=[*overrides, "quorum-healthy"])
-        raise RefusedError(f"{first.name}: {host_prefix}{first.what}{remedy}{more}", next_step)
+        raise RefusedError("\n  ".join(lines), next_step)
+
+
+def _describe(hosts: str, finding: Finding) -> str:
+    where = "" if hosts == CLUSTER_LABEL else f"{hosts}: "
+    remedy = f"; {finding.remedy}" if finding.remedy else ""
+    return f"{finding.name}: {where}{finding.what}{remedy}"

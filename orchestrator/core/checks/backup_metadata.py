@@ -59,7 +59,9 @@ def check_changes_since_backup(
         )
     if not metadata.has_quorum:
         what = f"the backup was taken from {metadata.host} without a confirmed quorum: it may lack newer writes"
-        yield warn("no-quorum", "", what, "if another master still has its data, compare `backup --all-masters`")
+        has_newer = any(facts.member.revision > snapshot.revision for facts in facts_by_host.values())
+        has_quorum = any(facts.member.has_quorum for facts in facts_by_host.values())
+        yield warn("no-quorum", "", what, "--salvage takes the newest data" if has_newer and not has_quorum else "")
     for host in inventory.hosts_to_stop:
         checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}
         changed = [path for path, sha256 in metadata.shared_files.items() if sha256 not in checksums.values()]

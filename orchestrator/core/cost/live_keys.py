@@ -11,6 +11,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.model.call import Script
 from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 KEYS_PER_PAGE = 10_000
 """The number of keys per page. A page takes 2 MB on the host, about 300 kB on the wire, and 0.1 s of etcd's time."""
@@ -83,3 +84,11 @@ def check_page_size(page: KeyPage, keys_read: int) -> None:
         raise ResponseError(f"a page has more than {KEYS_PER_PAGE:,} keys")
     if page.next_key and len(page.keys) != KEYS_PER_PAGE:
         raise ResponseError(f"a page has {len(page.keys):,} of {KEYS_PER_PAGE:,} keys, but is not the last")
+
+
+def is_only_behind(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
+    """Return whether a member lacks a quorum to apply the last entries of its WAL, which the snapshot includes."""
+    live = facts.member.live
+    if live is None or live.has_quorum or live.revision >= snapshot.revision:
+        return False
+    return not (live.kube_system_uid and snapshot.kube_system_uid) or live.kube_system_uid == snapshot.kube_system_uid

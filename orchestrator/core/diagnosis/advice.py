@@ -119,8 +119,10 @@ def _choices(verdict: Verdict, state: ClusterState, clues: Clues) -> Iterator[tu
 
 
 def _restore(source: Source, left_out: Sequence[str], state: ClusterState, clues: Clues) -> NextStep:
+    if source.kind is SourceKind.COPY:
+        return suggest_command("salvage", from_=source.address, to=_SALVAGED)
     if source.kind is not SourceKind.BACKUP:
-        return suggest_command("salvage", from_=source.kind is SourceKind.COPY and source.address, to=_SALVAGED)
+        return suggest_variant("restore", salvage=True, without=left_out)
     options: dict[str, Change] = {"snapshot": source.address}
     options["at"] = state.loss.at if state.loss else bool(source.wal_until_s) and "end"
     if clues.is_aided and 2 * len(left_out) >= len(clues.master_hosts):  # the agent's cluster would lack a quorum

@@ -29,7 +29,7 @@ from orchestrator.core.report.backup_documents import (
 )
 from orchestrator.core.report.findings import restore_warnings
 from orchestrator.core.report.output import Lines, Result, Suggesting, Summary
-from orchestrator.core.text import format_size, format_utc, pluralize, printable
+from orchestrator.core.text import format_size, format_utc, join_names, pluralize, printable
 from orchestrator.errors import NextStep, OrchestratorError, UnprovenError, suggest_command
 
 
@@ -180,6 +180,14 @@ class SalvageResult(Summary, Suggesting):
         if self.next_step:
             lines.append(("next", self.render(self.next_step)))
         return tuple((label, printable(text)) for label, text in lines)
+
+    def losses(self, left_out: Sequence[str]) -> tuple[str, ...]:
+        """Say what a restore of the file loses. A master whose WAL was not read may have had later writes."""
+        read = {candidate.host for candidate in self.candidates}
+        unread = [host for host in (*left_out, *self.failed, *self.unreachable) if host not in read]
+        if len(read) > len(unread):  # a majority has every confirmed write
+            return (self.loss.description,)
+        return self.loss.description, f"any write that only {join_names(unread)} had"
 
     def document(self) -> SalvageDocument:
         positions = tuple(

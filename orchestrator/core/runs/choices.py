@@ -12,6 +12,7 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
     is_manual = plan.strategy == "manual" or (plan.is_undo and plan.inventory.left_out)
     return {
         "snapshot": plan.snapshot_path,
+        "salvage": None,
         "override": sorted(plan.overrides),
         "without": absent_hosts(plan),
         "gone": plan.inventory.gone,

@@ -616,7 +616,7 @@ def test_blocker_stops_the_command_with_its_remedy() -> None:
         refuse_blocked(findings(facts), {"snapshot": "a.db"})
     assert refused.value.exit_code == 3
     assert refused.value.message.startswith(f"armed: {FIRST}: {DATA}/command exists")
-    assert refused.value.message.endswith("(and 1 more)")
+    assert len(refused.value.message.splitlines()) == 2
     assert f"; {findings(facts)[0].remedy} (and" in refused.value.message
     assert refused.value.next_step == suggest_variant("check", snapshot="a.db")
     with pytest.raises(RefusedError) as refused:

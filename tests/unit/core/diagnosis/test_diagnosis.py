@@ -218,7 +218,7 @@ def test_last_master_has_newer_data_than_the_backup(without):
     sentence, command, _ = diagnosis(facts, cluster=inventory().leave_out(without), backups={BACKUP: backup()})
     assert sentence.startswith("etcd has no quorum")
     assert ("Power on" in sentence) == (not without)
-    assert "salvage" in command
+    assert command == "orchestrator restore -i i.yml --salvage --without master-2 --without master-3"
 
 
 def test_master_that_its_peers_hear_is_not_taken_for_lost():

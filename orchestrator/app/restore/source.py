@@ -1,0 +1,55 @@
+"""Get the snapshot of a restore: the one that the operator names, or one that is salvaged from the masters."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.app.backups.salvage import salvage
+from orchestrator.app.backups.salvage_request import SalvageRequest, new_salvage_path
+from orchestrator.app.replay.snapshot import Confirmation
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.backups.locations import LocalLocation
+from orchestrator.errors import OrchestratorError, UsageError, suggest_command
+
+
+def parse_source(
+    typed: str,
+    identity: Path | None,
+    at: str,
+    wal: Sequence[Path] | None,
+    overrides: frozenset[str],
+    etcd: Path | None,
+    *,
+    salvages: bool,
+) -> SnapshotRequest | SalvageRequest:
+    """Parse the options that choose the data. For a salvage, a ``typed`` snapshot is one more candidate."""
+    if not salvages:
+        return SnapshotRequest.parse(
+            typed, identity, at, wal, overrides=overrides, confirmation=Confirmation.REQUIRED, etcd=etcd
+        )
+    if at or wal:
+        raise UsageError("--salvage takes the newest state on the masters, so it does not work with --at or --wal")
+    backup = SnapshotRequest.parse(typed, identity) if typed else None
+    return SalvageRequest(
+        new_salvage_path(), backup, etcd=etcd, identity=identity, allow_unhashed="unhashed" in overrides
+    )
+
+
+async def load_source(request: SnapshotRequest | SalvageRequest, session: Session) -> ReadableSnapshot:
+    if isinstance(request, SnapshotRequest):
+        return await load_snapshot(request, session)
+    cluster = await session.cluster()
+    await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])  # the plan will need them all
+    try:
+        result = await salvage(request, session)
+    except OrchestratorError as error:
+        if error.next_step and "from_" in error.next_step.options:  # only `salvage` lets the operator choose
+            error.next_step = suggest_command("salvage", **error.next_step.options, to=str(request.path))
+        raise
+    session.reporter.note(f"salvaged {result.base} into {result.path}, which stays on this laptop")
+    snapshot = await load_snapshot(SnapshotRequest(LocalLocation(result.path)), session)
+    return replace(snapshot, salvage_losses=result.losses([host.name for host in cluster.inventory.left_out]))
