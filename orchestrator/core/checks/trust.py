@@ -92,11 +92,12 @@ def renewal_command(host: Host, facts: HostFacts, expired: Sequence[str]) -> str
     if server := dict(facts.needs.servers).get(KUBELET_KUBECONFIG):
         options += ["--control-plane-endpoint", server.removeprefix("https://")]
     steps = (
-        ("mv", "--backup=numbered", KUBELET_KUBECONFIG, f"{KUBELET_KUBECONFIG}.expired"),
-        (*_NEW_KUBELET_KUBECONFIG, *options),
-        ("systemctl", "restart", host.units.kubelet),
+        shell_line(("mv", "--backup=numbered", KUBELET_KUBECONFIG, f"{KUBELET_KUBECONFIG}.expired")),
+        # Without a version, kubeadm asks the internet for the newest one.
+        f"{shell_line((*_NEW_KUBELET_KUBECONFIG, *options))} --kubernetes-version $(kubeadm version -o short)",
+        shell_line(("systemctl", "restart", host.units.kubelet)),
     )
-    return " && ".join(map(shell_line, steps))
+    return " && ".join(steps)
 
 
 def _matches_hostname(names: frozenset[str], host: str) -> bool:

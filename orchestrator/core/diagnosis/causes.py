@@ -61,10 +61,10 @@ def find_cause(
     return _from_complaints(subject) or replace(unready, outlook=Outlook.UNKNOWN)
 
 
-def find_stopped_kubelet(host: Host, facts: HostFacts) -> Cause | None:
+def find_stopped_kubelet(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause | None:
     """Return why nothing would restart the pods of a host, even if they still run."""
     component = next(pod.component for pod in facts.pods if pod.component)
-    return not_started(Subject(component, host, facts, Symptoms()))
+    return not_started(Subject(component, host, facts, symptoms))
 
 
 def _why_down(subject: Subject) -> Cause:

@@ -118,4 +118,4 @@ def not_started(subject: Subject) -> Cause | None:
     if state == "masked":
         command = f"{shell_line(('systemctl', 'unmask', unit))} && {command}"
     quote = "".join(log.complaints[:1]) if state == "failed" else ""
-    return Cause(f"{unit} is {state}", "start it", command, Outlook.STOPPED, quote)
+    return Cause(f"{unit} is {state}", f"start {unit}", command, Outlook.STOPPED, quote)

@@ -80,7 +80,9 @@ class Links:
         clauses = []
         if origins:
             clauses.append(f"port {url_port(self._urls[host])} cannot be reached from {join_names(origins)}")
-        if targets:
+        if targets and targets == origins:
+            clauses.append("the other direction fails too")
+        elif targets:
             clauses.append(f"etcd cannot reach port {url_port(self._urls[targets[0]])} of {join_names(targets)}")
         if not clauses:
             return None

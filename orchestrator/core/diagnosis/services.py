@@ -10,12 +10,14 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import is_set_up, pod_of
+from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
+from orchestrator.core.hosts.symptoms import Symptoms, is_set_up, pod_of
 from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.text import shell_line
 
 COMPONENTS = {
+    ServiceKind.KUBELET: ControlPlaneComponent.API_SERVER,  # the symptoms of any component include kubelet's log
     ServiceKind.API_SERVER: ControlPlaneComponent.API_SERVER,
     ServiceKind.CONTROLLER_MANAGER: ControlPlaneComponent.CONTROLLER_MANAGER,
     ServiceKind.SCHEDULER: ControlPlaneComponent.SCHEDULER,
@@ -38,10 +40,13 @@ def read_services(clues: Clues, serving: Mapping[str, HostFacts]) -> tuple[Servi
 def _services_on(host: Host, clues: Clues, serving: Mapping[str, HostFacts], *, has_etcd: bool) -> Iterator[Service]:
     facts = clues.facts[host.name]
     vitals = clues.vitals.get(host.name, Vitals())
-    yield _certificates(host, facts, vitals)
+    certificates = _certificates(host, facts, vitals)
+    yield certificates
     if any(pod.component for pod in facts.pods):
-        stopped = find_stopped_kubelet(host, facts)
-        yield Service(ServiceKind.KUBELET, host.name, stopped is None, stopped if has_etcd else None)
+        symptoms = clues.symptoms.get((host.name, COMPONENTS[ServiceKind.KUBELET]), Symptoms())
+        stopped = find_stopped_kubelet(host, facts, symptoms)
+        has_all_it_needs = has_etcd and certificates.works is not False
+        yield Service(ServiceKind.KUBELET, host.name, stopped is None, stopped if has_all_it_needs else None)
     if not _is_expected(ControlPlaneComponent.API_SERVER, host, facts):
         return
     yield _component(ServiceKind.API_SERVER, host, clues, vitals.is_api_ready, has_all_it_needs=has_etcd)
@@ -73,6 +78,8 @@ def _certificates(host: Host, facts: HostFacts, vitals: Vitals) -> Service:
     more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
     tool = "" if command else " with the tool that issued them"
     remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
+    if command and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which would expire in turn
+        remedy = "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
     cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, command)
     return Service(ServiceKind.CERTIFICATES, host.name, False, cause)
 

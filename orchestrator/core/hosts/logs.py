@@ -128,8 +128,8 @@ def _unescape(text: str) -> str:
 def _quote(line: str) -> str:
     """Return a line's message for the screen. A long one loses its middle, because Go puts the root cause last."""
     message = _HEADER.sub("", log_message(line))
-    if failure := re.fullmatch(r'"command failed" err="(.*)"', message):
-        message = _unescape(failure[1])
+    if quoted := re.fullmatch(r'"command failed" err="(.*)"', message) or re.fullmatch(r'"([^"]+)"', message):
+        message = _unescape(quoted[1])
     message = printable(message)
     for pattern, replacement in _SECRETS:
         message = pattern.sub(replacement, message)
