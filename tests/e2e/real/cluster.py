@@ -154,6 +154,9 @@ class RealCluster:
         database = f"{self.layout.data}/member/snap/db"
         self._kill_etcd_after(host, f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}")
 
+    def kill_etcd(self, host: str) -> None:
+        self._kill_etcd_after(host, "true")
+
     def compact(self) -> None:
         """Discard etcd's history, as the API servers do every five minutes."""
         revision = self.etcdctl("get", "none")["header"]["revision"]

@@ -1,0 +1,74 @@
+"""What commonly goes wrong on a kubeadm master, and the repairs that only its operator can make."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import yaml
+
+from tests.e2e.lab.commands import run
+from tests.e2e.real.cluster import RealCluster
+
+AUDIT_POLICY = "/etc/kubernetes/audit.yaml"
+API_MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+_PEER_RULES = ("INPUT -p tcp --dport 2380 -j DROP", "OUTPUT -p tcp --dport 2380 -j DROP")
+_EXPIRE_KUBELET_LOGIN = """set -e
+cd "$(mktemp -d)"
+openssl req -new -newkey rsa:2048 -nodes -keyout key -subj "/O=system:nodes/CN=system:node:$(uname -n)" |
+    openssl x509 -req -CA /etc/kubernetes/pki/ca.crt -CAkey /etc/kubernetes/pki/ca.key -days 0 -out certificate
+cat certificate key >/var/lib/kubelet/pki/kubelet-client-current.pem
+while openssl verify -CAfile /etc/kubernetes/pki/ca.crt certificate; do sleep 1; done
+systemctl restart kubelet
+"""
+
+
+def expire_kubelet_login(real: RealCluster, host: str) -> None:
+    """Let the certificate of kubelet.conf expire, as on a host that was off when it was due for rotation."""
+    real.machines.shell(host, _EXPIRE_KUBELET_LOGIN)
+
+
+def block_peer_port(real: RealCluster, host: str) -> None:
+    for rule in _PEER_RULES:
+        real.machines.shell(host, f"iptables -I {rule}")
+
+
+def open_peer_port(real: RealCluster, host: str) -> None:
+    for rule in _PEER_RULES:
+        real.machines.shell(host, f"iptables -D {rule}")
+
+
+def stop_kubelet_and_etcd(real: RealCluster, host: str) -> None:
+    real.machines.shell(host, "systemctl stop kubelet")
+    real.kill_etcd(host)
+
+
+def restore_alone(real: RealCluster, host: str, backup: Path) -> None:
+    """Follow a guide that was written for a single master."""
+    data = real.layout.data
+    stop_kubelet_and_etcd(real, host)
+    real.machines.shell(host, f"rm -r {data}/member")
+    with TemporaryDirectory() as restored:
+        run([str(real.folder / "bin" / "etcdutl"), "snapshot", "restore", str(backup), "--data-dir", restored])
+        run(["docker", "cp", f"{restored}/member", f"{real.machines.container(host)}:{data}"])
+    real.machines.shell(host, "systemctl start kubelet")
+
+
+def add_audit_policy(real: RealCluster, host: str) -> None:
+    """Add the file and the flag, but forget the volume."""
+    policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "None"}]}
+    real.machines.write(host, AUDIT_POLICY, yaml.safe_dump(policy))
+    pod = yaml.safe_load(real.machines.read(host, API_MANIFEST))
+    spec = pod["spec"]
+    (container,) = spec["containers"]
+    container["command"].append(f"--audit-policy-file={AUDIT_POLICY}")
+    for entries in (spec["volumes"], container["volumeMounts"]):  # a cluster that is reused already has the volume
+        entries[:] = [entry for entry in entries if entry["name"] != "audit"]
+    real.machines.write(host, API_MANIFEST, yaml.safe_dump(pod))
+
+
+def mount_audit_policy(real: RealCluster, host: str) -> None:
+    pod = yaml.safe_load(real.machines.read(host, API_MANIFEST))
+    pod["spec"]["volumes"].append({"name": "audit", "hostPath": {"path": AUDIT_POLICY, "type": "File"}})
+    pod["spec"]["containers"][0]["volumeMounts"].append({"name": "audit", "mountPath": AUDIT_POLICY})
+    real.machines.write(host, API_MANIFEST, yaml.safe_dump(pod))

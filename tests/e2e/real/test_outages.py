@@ -1,0 +1,135 @@
+"""Three masters break in six ways, and an operator does only what `check` prints. No write may be lost."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from tests.e2e.lab.commands import run, wait
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.real import mishaps
+from tests.e2e.real.cluster import RealCluster
+from tests.e2e.real.hosts import log_progress
+from tests.e2e.real.scene import Scene
+
+SHOWS_WITHIN_S = 180.0
+
+
+@dataclass
+class Operator:
+    real: RealCluster
+    laptop: Laptop
+    written: set[str] = field(default_factory=set)
+    report: dict[str, Any] = field(default_factory=dict)
+
+    def write(self) -> None:
+        """Create an object. A try can fail while the members elect a leader."""
+
+        def is_acknowledged() -> bool:
+            name = f"outage-{uuid4()}"
+            self.real.kubectl("create", "configmap", name)
+            self.written.add(f"default/{name}")
+            return True
+
+        self.real.wait(is_acknowledged, "acknowledged write")
+
+    def check_until(self, verdict: str, words: str) -> None:
+        """Repeat `check`, as a fault or a repair takes time to show. Meanwhile, no advice may replace sound data."""
+
+        def is_reported() -> bool:
+            self.report = json.loads(self.laptop.run("check", "-i", self.real.inventory, "--json").out)
+            given = self.report["state"]["verdict"]
+            log_progress(f"{given}: {self.report['diagnosis']} next: {self.report['next']}")
+            assert given not in {"join", "remove-member", "restore"} - {verdict}, self.report
+            return given == verdict and words in self.report["diagnosis"]
+
+        wait(is_reported, f"verdict {verdict} with {words!r}", SHOWS_WITHIN_S)
+
+    def run_next(self) -> str:
+        """Run the printed command, which must succeed. `--confirm` stands in for the answer to its prompt."""
+        program, *arguments = shlex.split(self.report["next"])
+        if program != "orchestrator":
+            return run(["sh", "-c", self.report["next"]], within_s=SHOWS_WITHIN_S)
+        ended = self.laptop.run(*arguments, "--confirm", self.real.machines.name)
+        assert ended.code == 0, ended
+        return ended.out
+
+    def assert_recovered(self) -> None:
+        self.check_until("none", "3 members serve")
+        self.real.wait_healthy()
+        self.write()
+        for host in self.real.hosts.servers:
+            assert self.written <= self.real.objects("configmaps", host.name).keys(), host.name
+
+
+@pytest.fixture
+def operator(scene: Scene, laptop: Laptop) -> Iterator[Operator]:
+    operator = Operator(scene.real, laptop)
+    operator.write()
+    yield operator
+    scene.assert_as_before()
+
+
+def test_expired_kubelet_login_is_replaced(real: RealCluster, operator: Operator) -> None:
+    def last_heartbeat() -> str:
+        return str(real.objects("leases")["kube-node-lease/master-2"]["spec"]["renewTime"])
+
+    mishaps.expire_kubelet_login(real, "master-2")
+    operator.check_until("repair", "On master-2, certificates have expired")
+    before = last_heartbeat()
+    operator.run_next()
+    operator.assert_recovered()
+    real.wait(lambda: last_heartbeat() > before, "heartbeat of kubelet", SHOWS_WITHIN_S)
+
+
+def test_blocked_peer_port_is_named(real: RealCluster, operator: Operator) -> None:
+    mishaps.block_peer_port(real, "master-3")
+    operator.check_until("repair", "On master-3, port 2380 cannot be reached from master-1, master-2")
+    operator.write()
+    assert "Open that port" in operator.report["diagnosis"]
+    assert "--dport 2380 -j DROP" in operator.run_next()
+    mishaps.open_peer_port(real, "master-3")
+    operator.assert_recovered()
+
+
+def test_master_that_was_restored_alone_joins_again(scene: Scene, operator: Operator) -> None:
+    mishaps.restore_alone(scene.real, "master-3", scene.backup)
+    operator.check_until("join", "On master-3, etcd runs as a separate cluster")
+    operator.write()
+    operator.run_next()
+    operator.assert_recovered()
+
+
+def test_damaged_member_joins_again(real: RealCluster, operator: Operator) -> None:
+    real.damage_database("master-2")
+    operator.check_until("join", "On master-2, etcd's database /var/lib/etcd/member/snap/db is damaged")
+    operator.write()
+    operator.run_next()
+    operator.assert_recovered()
+
+
+def test_lost_quorum_returns_with_the_kubelets(real: RealCluster, operator: Operator) -> None:
+    for host in ("master-2", "master-3"):
+        mishaps.stop_kubelet_and_etcd(real, host)
+    operator.check_until("repair", "etcd has no quorum. No restore is needed.")
+    operator.run_next()
+    operator.write()
+    operator.check_until("repair", "2 of 3 members serve")
+    operator.run_next()
+    operator.assert_recovered()
+
+
+def test_unmounted_audit_policy_is_named(real: RealCluster, operator: Operator) -> None:
+    mishaps.add_audit_policy(real, "master-3")
+    operator.check_until("repair", f"On master-3, {mishaps.AUDIT_POLICY} exists on the host, but is not mounted")
+    operator.write()
+    assert f"Add a hostPath volume and its volumeMount in {mishaps.API_MANIFEST}" in operator.report["diagnosis"]
+    assert "--audit-policy-file" in operator.run_next()
+    mishaps.mount_audit_policy(real, "master-3")
+    operator.assert_recovered()
