@@ -137,5 +137,5 @@ def _without_error(subject: Subject) -> Cause:
     quote = next(iter((*subject.log.complaints, subject.log.last)))
     state = "does not renew its lease" if name in CONTROLLERS else "is down"
     summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
-    remedy = f"the cause is not known: if it lasts, read the journal of {subject.unit}"
+    remedy = f"the cause is not known: a start can take a minute; if it lasts, read the journal of {subject.unit}"
     return _slow_disk(subject) or Cause(summary, remedy, subject.show_journal, Outlook.UNKNOWN, quote)
