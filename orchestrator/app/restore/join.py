@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.diagnosis import diagnose_control_plane
@@ -15,11 +15,21 @@ from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
-from orchestrator.core.checks.join import check_join, check_join_disk_space, healthy_peers
+from orchestrator.core.checks.etcd_unit import check_etcd_installed, has_etcd_pod, needed_files
+from orchestrator.core.checks.join import (
+    agent_can_join,
+    check_join,
+    check_join_disk_space,
+    check_join_past_agent,
+    healthy_peers,
+)
 from orchestrator.core.diagnosis.findings import needs_diagnosis, with_remedy
+from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.join import JoinPlanner
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.report.plan import PlanPreview
@@ -63,16 +73,18 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     whole = cluster
     cluster = await _restrict_to_participants(whole, host)
     masters = [master.name for master in cluster.inventory.masters]
-    preflight = await checking.run_preflight(
-        cluster, None, overrides | _RESTORE_ONLY_CHECKS, checking.method_without_tool(cluster)
-    )
+    has_agent = cluster.distro.etcd.aided  # it mounts the data volume, so nobody else may create that
+    method = replace(checking.method_without_tool(cluster), joining="" if has_agent else host)
+    preflight = await checking.run_preflight(cluster, None, overrides | _RESTORE_ONLY_CHECKS, method)
     refusals.refuse_claimed(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
-    aided = cluster.distro.etcd.aided
+    aided = has_agent and agent_can_join(facts_by_host, host)
     join_findings = tuple(
         apply_overrides(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided)
     )
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
+    if has_agent and not aided:
+        join_findings += tuple(check_join_past_agent(cluster.inventory, facts_by_host, host))
     findings = join_findings + _relevant_findings(preflight.findings, masters)
     findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)
@@ -122,12 +134,26 @@ async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:
     observation = await cluster.observe(masters, all_must_answer=False)
     quorum_masters = healthy_peers(observation.facts_by_host, host)
     if quorum_masters and host in observation.facts_by_host:
+        await _require_etcd_unit(cluster, observation.facts_by_host[host], observation.facts_by_host[quorum_masters[0]])
         _require_etcd_config(cluster, observation.facts_by_host[host], quorum_masters)
     return (
         cluster.leave_out([name for name in masters if name not in (host, *quorum_masters)])
         if quorum_masters
         else cluster
     )
+
+
+async def _require_etcd_unit(cluster: Cluster, facts: HostFacts, peer: HostFacts) -> None:
+    """Where etcd runs as a unit, raise RefusedError with everything that the host lacks to run it."""
+    if cluster.distro.etcd.aided or has_etcd_pod(peer) or has_etcd_pod(facts):
+        return
+    paths = needed_files(facts, peer)
+    script = Script(file="observe/existing.sh", values={"paths": paths})
+    output = await cluster.query(facts.host, script)
+    if output.exit_code != 0:
+        raise RefusedError(f"{facts.host}: cannot look for etcd's files: {output.detail}")
+    unit = service_name(cluster.inventory.host(facts.host).units.etcd)
+    refusals.refuse_blocked(check_etcd_installed(facts, peer, unit, output.text.splitlines()))
 
 
 def _require_etcd_config(cluster: Cluster, facts: HostFacts, others: tuple[str, ...]) -> None:
@@ -142,7 +168,7 @@ async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:
 
     This is only for information: the join has already verified the new member without the agent.
     """
-    if not cluster.distro.etcd.aided:
+    if not any(step.name == StepName.COMMIT_REINIT for phase in plan.phases for step in phase.steps):
         return
     (data,) = (fact.data for fact in plan.facts if fact.host == host)
     try:

@@ -10,13 +10,14 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.health import check_split_cluster
+from orchestrator.core.checks.manual import REGROW_BY_RESTORE, RestoreMethod, check_manual_strategy
 from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
-from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import format_size, pluralize, printable
+from orchestrator.etcd.legacy import has_learners
 
-_BACKUP_AND_RESTORE_REMEDY = "take a backup, and restore it on all masters: the new ones need only empty disks"
 ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 
@@ -52,7 +53,7 @@ def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool
     if own.live and own.has_quorum and (own.cluster_id, own.live.ids) == (others[0].cluster_id, others[0].ids):
         what = f"its member is healthy: it responds at revision {own.revision} and has a quorum"
         return (block("member-healthy", host, what, "name the failed member", can_override=True), *obstacles)
-    return (*_check_admission(host, facts_by_host[host], others[0], aided=aided), *obstacles)
+    return (*_check_admission(others[0], aided=aided), *obstacles)
 
 
 def _conflicting_member(facts_by_host: Mapping[str, HostFacts], host: str, live: LiveMember) -> str:
@@ -85,7 +86,7 @@ def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, a
             continue
         problem = "is a learner, and etcd allows only one" if key in live.learners else "is not known to be healthy"
         what = f"the member {printable(key)} {problem}: etcd would not add the member of {host}"
-        fallback = _BACKUP_AND_RESTORE_REMEDY
+        fallback = REGROW_BY_RESTORE
         if not aided:
             command = _remove_command(healthy[0], key)
             fallback = f"remove it, and let it join afterwards; on {healthy[0].host}: {command}"
@@ -110,15 +111,42 @@ def _member_identifiers(facts: HostFacts) -> set[str]:
     return {facts.member.config.member, facts.member.config.peer_url} if facts.member.config else set()
 
 
-def _check_admission(host: str, facts: HostFacts, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
+def _check_admission(other: LiveMember, *, aided: bool) -> Iterator[Finding]:
     if other.requires_user and not aided:
         what = "etcd's authentication is enabled: only its user root may remove and add members"
         yield block(
             "etcd-auth", "", what, "switch it off until the member has joined: etcdctl --user root auth disable"
         )
-    if aided and _initial_cluster_differs(facts, other):
-        what = "the cluster does not have the members that the manifests list: the agent's member may fail to join it"
-        yield block("agent-joins", host, what, _BACKUP_AND_RESTORE_REMEDY)
+
+
+def agent_can_join(facts_by_host: Mapping[str, HostFacts], host: str) -> bool:
+    """Return whether an agent, which acts inside etcd's pod and on its manifest, could replace this member."""
+    facts = facts_by_host[host]
+    if facts.markers.hold:  # the pod cannot start
+        return False
+    others = (facts_by_host[name].member.live for name in healthy_peers(facts_by_host, host))
+    return not any(live and _initial_cluster_differs(facts, live) for live in others)
+
+
+def check_join_past_agent(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], host: str) -> Iterator[Finding]:
+    """Say that this program adds the member although the distribution has an agent, or block if that is unsafe."""
+    peers = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
+    facts = facts_by_host[host]
+    etcd = facts.member.config
+    if etcd is None or not peers:
+        return  # other checks report both cases
+    reason = "its services are held down" if facts.markers.hold else "its manifest lists other members than etcd has"
+    what = f"the agent cannot add it, because {reason}"
+    peer_paths = {peer.member.config.member_path for peer in peers if peer.member.config}
+    if len(peers) == 1 and not has_learners(peers[0].member.version):
+        what += "; and before etcd 3.4, a second member that fails to join costs the quorum"
+        yield block("agent-joins", host, what, REGROW_BY_RESTORE)
+    elif etcd.seeks_member and not facts.volume.members_on_disk and peer_paths != {etcd.member_path}:
+        what += f"; and it is unknown where in {etcd.data} its etcd expects the data"
+        yield block("agent-joins", host, what, "let etcd's pod start there once, and run `join` again")
+    else:
+        yield warn("agent-joins", host, what, "this run stops the agent there, and adds the member itself")
+        yield from check_manual_strategy(inventory, facts_by_host, RestoreMethod("manual", brings_tool=True))
 
 
 def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:
@@ -149,7 +177,8 @@ def check_join_disk_space(host: Host, facts_by_host: Mapping[str, HostFacts], *,
     binary must be copied out of an image, the copy needs space in this program's state directory.
     """
     facts = facts_by_host[host.name]
-    etcd, data_disk = facts.member.config, facts.volume.data_disk
+    etcd = facts.member.config
+    data_disk = facts.volume.data_disk or facts.volume.parent_disk
     if etcd is None or data_disk is None:
         return
     others = (other for name, other in facts_by_host.items() if name != host.name and other.member.has_quorum)

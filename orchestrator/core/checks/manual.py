@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool, can_restore
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.etcd.legacy import has_learners
 
 if TYPE_CHECKING:  # `check` does not load the plan model
     from orchestrator.core.model.plan import StrategyName
@@ -25,16 +26,20 @@ class RestoreMethod:
         brings_tool: Whether the checks ignore the restore tools on the masters, either because the operator supplies
             ``tool`` or because nothing is restored.
         takes_over: The id of the unfinished run that this restore replaces, if any.
+        joining: The master whose data directory `join` creates if it does not exist.
     """
 
     strategy: StrategyName = "aided"
     brings_tool: bool = False
     tool: RestoreTool | None = None
     takes_over: str = ""
+    joining: str = ""
 
 
 AIDED_METHOD = RestoreMethod()
 """The default options: the distribution's agent restores the data."""
+
+REGROW_BY_RESTORE = "take a backup, and restore it on all masters, with --override quorum-healthy"
 
 
 def check_manual_strategy(
@@ -45,6 +50,7 @@ def check_manual_strategy(
     for name, facts in masters.items():
         if facts.member.config:
             yield from _check_restore_tool(name, facts, method)
+            yield from _check_others_can_join(inventory, facts)
         if facts.machine.noexec:
             yield block(
                 "noexec",
@@ -60,6 +66,15 @@ def check_manual_strategy(
                 f"owner of the restored data unknown: it has no data, and the other masters differ: {owners}",
                 f"make an empty {facts.member.config.member_path} on it, with the right owner and mode",
             )
+
+
+def _check_others_can_join(inventory: Inventory, facts: HostFacts) -> Iterator[Finding]:
+    """Warn before a restore whose single member neither an agent nor `join` can safely give a second one."""
+    etcd = facts.member.config
+    needs_learner = etcd and etcd.lists_all and len(inventory.masters) == 1 and len(inventory.left_out) > 1
+    if needs_learner and facts.member.version and not has_learners(facts.member.version):
+        what = "before etcd 3.4, `join` cannot add the lost masters to a single member: that takes a second outage"
+        yield warn("agent-joins", "", what, f"once they are set up again, {REGROW_BY_RESTORE}")
 
 
 def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:

@@ -45,7 +45,8 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
             f"{facts.member.other_source} says {facts.member.other_data or 'nothing'}",
             remedy,
         )
-    if facts.volume.data_disk is None:
+    will_be_created = method.joining == host.name and facts.volume.parent_disk is not None
+    if facts.volume.data_disk is None and not will_be_created:
         yield block("data-volume", host.name, f"the data volume {etcd.data} does not exist", "mount the volume")
     other_paths = [path for path in facts.volume.members_on_disk if path != etcd.member_path]
     if other_paths and etcd.member_path not in facts.volume.members_on_disk:

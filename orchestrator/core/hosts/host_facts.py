@@ -200,6 +200,8 @@ class VolumeFacts:
 
     Attributes:
         data_disk: The filesystem of the data volume; None if the volume does not exist.
+        parent_disk: The filesystem on which a missing data volume would be created; None if /etc/fstab has a disk for
+            it that is not mounted.
         wal_disk: The filesystem of the separate WAL directory, if there is one.
         free_inodes: The free inodes on ``data_disk``; None if the number is unknown or unlimited.
         data_bytes: The size of everything on the data volume.
@@ -216,6 +218,7 @@ class VolumeFacts:
     """
 
     data_disk: Disk | None = None
+    parent_disk: Disk | None = None
     wal_disk: Disk | None = None
     free_inodes: int | None = None
     data_bytes: int = 0
@@ -348,6 +351,10 @@ def restored_data_owner(facts: HostFacts, all_masters: Iterable[HostFacts]) -> s
     if facts.volume.owner:
         return facts.volume.owner
     owners = {other.volume.owner for other in all_masters if other.volume.owner}
-    if not owners and facts.member.config:
-        return f"{facts.member.config.owner} 700 ?"
+    etcd = facts.member.config
+    if owners and etcd and etcd.program and not etcd.owner.startswith("0:"):
+        # A package gives etcd's user whichever id is free, so the ids of other machines mean nothing here.
+        owners = {f"{etcd.owner} {owner.partition(' ')[2]}" for owner in owners}
+    if not owners and etcd:
+        return f"{etcd.owner} 700 ?"
     return owners.pop() if len(owners) == 1 else ""

@@ -85,6 +85,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
     owner = _OWNER.fullmatch(facts.get("owner", "").strip())
     volume = VolumeFacts(
         data_disk=parse_disk(facts.get("data_disk", "")),
+        parent_disk=parse_disk(facts.get("parent_disk", "")),
         free_inodes=to_int(inodes[3], None) if counts_inodes else None,
         data_bytes=to_int(kib[0]) * 1024 if kib else 0,
         database_bytes=to_int(facts.get("database_bytes", "")),

@@ -1,7 +1,7 @@
 """The plan that lets one new or failed member join the cluster and copy the data of the other members.
 
-The other members keep serving throughout. If the distribution has an agent, the plan asks the agent to replace the
-member. On other distributions, the plan removes the member, sets its data aside, adds it again and starts it (see
+The other members keep serving throughout. If the distribution has an agent that can replace the member, the plan asks
+it to. Otherwise the plan removes the member, sets its data aside, adds it again and starts it (see
 ``rejoin.py``). Only the joining member's own data is discarded, and the other members have a copy of that data.
 """
 
@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.checks.join import agent_can_join
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -44,7 +45,7 @@ class JoinPlanner:
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),
         )
-        if self.distro.etcd.aided:
+        if self.distro.etcd.aided and agent_can_join(self.facts_by_host, self.host):
             title = "prove that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
             return (*before, self._agent_phase(), start, self._release_phase())
@@ -54,7 +55,7 @@ class JoinPlanner:
         after = (
             rejoin.start_phase(self._equal_data_probe),
             *rejoin.api_phases(),
-            self._release_phase(*rejoin.unhold_steps()),
+            self._release_phase(*rejoin.release_steps()),
         )
         return (*before, *rejoin.phases_before_start(), *after)
 

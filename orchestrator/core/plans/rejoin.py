@@ -1,4 +1,4 @@
-"""The phases that rejoin a failed etcd member on distributions that have no agent to do so.
+"""The phases that rejoin a failed etcd member where no agent can do so.
 
 The phases remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
 Meanwhile a hold keeps the master's services from starting.
@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import restored_data_owner
+from orchestrator.core.hosts.hostsfile import can_remove_hosts_block, missing_names, peer_names
 from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import etcd_binary_values
@@ -25,6 +26,7 @@ from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step, ToolFi
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.services import ServicePlanner
 from orchestrator.core.plans.steps import (
     call_step,
@@ -60,7 +62,7 @@ class RejoinPlanner:
 
     def phases_before_start(self) -> tuple[Phase, ...]:
         """Return the phases up to the point where the member has the cluster's data but its service is still held."""
-        return self._stage(), self._stop(), self._down(), self._keep(), self._commit()
+        return *self._resolve(), self._stage(), self._stop(), self._down(), self._keep(), self._commit()
 
     def start_phase(self, barrier: Probe) -> Phase:
         """Return the phase that starts the member's real service. ``barrier`` checks that all members agree."""
@@ -106,10 +108,26 @@ class RejoinPlanner:
         steps, barrier = tuple(api.steps(self.failed)), api.barrier((self.failed,))
         return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
 
-    def unhold_steps(self) -> Iterable[Step]:
+    def release_steps(self) -> Iterable[Step]:
+        missing = missing_names(self.failed.facts, self._peer_names)
+        if missing and can_remove_hosts_block(self.failed.facts, missing):
+            yield remove_names_step(self.failed)
         yield from self.services.unhold_steps(self.failed)
 
     # --- the phases before the start --------------------------------------------------------------------
+
+    @property
+    def _peer_names(self) -> dict[str, str]:
+        """The names that perhaps only the agent's pod resolves. The temporary etcd runs outside that pod."""
+        if not self.distro.etcd.aided:
+            return {}
+        masters = (self.failed, *self.others)
+        hosts = {master.name: master.host for master in masters}
+        return peer_names(hosts, {master.name: master.facts for master in masters})
+
+    def _resolve(self) -> Iterable[Phase]:
+        if missing_names(self.failed.facts, self._peer_names):
+            yield resolve_phase((self.failed,), self._peer_names)
 
     def _stage(self) -> Phase:
         """Return the phase that provides an etcd binary: the installed one, the operator's, or one from the image."""

@@ -14,9 +14,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import (
     can_remove_hosts_block,
-    hosts_file_block,
     missing_names,
-    needed_names,
     peer_names,
 )
 from orchestrator.core.hosts.queries import client_values, peer_values
@@ -29,6 +27,7 @@ from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.late import mark_quorum_phases
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.core.plans.services import (
     ServicePlanner,
@@ -52,7 +51,6 @@ from orchestrator.core.plans.steps import (
 from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.plans.volumes import HookContext, volumes_phase
 from orchestrator.core.plans.workers import workers_phase
-from orchestrator.core.text import pluralize
 from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, describe_relay
 from orchestrator.etcd.details import Bump
@@ -107,7 +105,7 @@ class RestorePlanner:
 
         The resolve phase comes first if the stage phase, which prepares the snapshot's data, needs the peers' names.
         """
-        resolve = resolve_phase(self.masters, self.facts_by_host)
+        resolve = resolve_phase(self.masters, self._peer_names)
         preparation = (resolve, self._stage()) if self.strategy.needs_peer_names else (self._stage(), resolve)
         phases = (
             claim_phase(self.masters, self.laptop),
@@ -307,22 +305,18 @@ class RestorePlanner:
             title = "clear the snapshot's alarms: etcd is read-only until then"
             yield script_step(StepName.API_CLEAR_ALARMS, master, title, values, rerunnable=True)
 
+    @property
+    def _peer_names(self) -> dict[str, str]:
+        return peer_names({master.name: master.host for master in self.masters}, self.facts_by_host)
+
     def _release(self) -> Phase:
-        names = peer_names({master.name: master.host for master in self.masters}, self.facts_by_host)
+        names = self._peer_names
         steps = [step for host in self.api_hosts for step in self.services.unhold_steps(host)]
         hosts_keeping_entries: list[str] = []
         for master in self.masters:
             missing = missing_names(master.facts, names)
             if missing and can_remove_hosts_block(master.facts, missing):
-                steps.append(
-                    script_step(
-                        StepName.RELEASE_HOSTS,
-                        master,
-                        f"remove this run's lines from {master.host.paths.hosts}",
-                        {"hosts": master.host.paths.hosts},
-                        rerunnable=True,
-                    )
-                )
+                steps.append(remove_names_step(master))
             elif missing:
                 hosts_keeping_entries.append(master.name)
             steps += self.services.unhold_steps(master)
@@ -332,28 +326,3 @@ class RestorePlanner:
             hosts = ", ".join(hosts_keeping_entries)
             note = f"the lines in the hosts file stay on {hosts}: without them, peers may be unreachable"
         return make_phase(PhaseName.RELEASE, tuple(steps), order=release_order(self.api_hosts), note=note)
-
-
-def resolve_phase(masters: Sequence[Master], facts_by_host: Mapping[str, HostFacts]) -> Phase:
-    """Return the resolve phase. It ends by checking that every master resolves every peer to the right address."""
-    names = peer_names({master.name: master.host for master in masters}, facts_by_host)
-    steps = tuple(
-        script_step(
-            StepName.RESOLVE_HOSTS,
-            master,
-            f"add {pluralize(len(missing), 'name')} to {master.host.paths.hosts}",
-            {"hosts": master.host.paths.hosts, "lines": hosts_file_block(missing)},
-            rerunnable=True,
-            undo="remove the lines",
-        )
-        for master in masters
-        if (missing := missing_names(master.facts, names))
-    )
-
-    def resolved_query(master: Master) -> Script:
-        pairs = tuple(f"{name}={address}" for name, address in sorted(needed_names(master.facts, names).items()))
-        return query_script("resolve/is_resolved.sh", {"pairs": pairs}, "every name resolves to its address")
-
-    barrier = probe_all(masters, resolved_query, wait_s=timeouts.RESOLVE_WAIT_S)
-    note = "" if steps else "every master already resolves every peer"
-    return make_phase(PhaseName.RESOLVE, steps, barrier=barrier, note=note)

@@ -75,10 +75,12 @@ if [ -n "$peer_cert" ]; then # These come first, so that FLAGS can override them
     set -- --peer-cert-file "$peer_cert" --peer-key-file "$peer_key" "$@"
 fi
 umask 077
-mkdir -p "$data" || exit 1
+if [ -z "$(find "$data" -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null)" ]; then # a new machine or disk
+    prepare_directory "$data" "$owner" || { echo "cannot give $data to $user"; exit 1; }
+fi
 cd "$data" || exit 1
 if [ -n "$wal" ]; then
-    prepare_wal_directory "$wal" "$owner" || { echo "cannot give $wal to $user"; exit 1; }
+    prepare_directory "$wal" "$owner" || { echo "cannot give $wal to $user"; exit 1; }
 fi
 as_etcd "$program" "$user" "$runs_as" "$peer_key" || exit 1
 exec 8<"$program" || exit 1

@@ -42,6 +42,15 @@ disk_facts() {
     fi
 }
 
+parent_disk() ( # Prints the disk on which DATA would be created, or nothing if its own disk is not mounted.
+    for mount_point in $(findmnt --fstab --noheadings --raw --output TARGET); do
+        case $data/ in "${mount_point%/}"/*) mountpoint -q "$mount_point" || exit 0 ;; esac
+    done
+    parent=$data
+    until [ -e "$parent" ] || [ -L "$parent" ]; do parent=$(dirname "$parent"); done
+    if [ -d "$parent" ]; then df -P -k "$parent" | tail -n 1; fi
+)
+
 peer_facts() {
     fact peer_members query_peer /members
     # A running etcd locks its database. If this one is unlocked, the member runs on other data or has just exited.
@@ -137,7 +146,7 @@ member_facts() {
 }
 
 installation_facts() { # SHARED_FILE...
-    if [ -d "$data" ]; then disk_facts; fi
+    if [ -d "$data" ]; then disk_facts; else parent_disk | fact parent_disk; fi
     for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
         [ -r "$file" ] || echo "$file"
     done | sort -u | fact missing_certificates

@@ -17,7 +17,7 @@ if [ -e "$list" ]; then exit 0; fi
 umask 077
 rm -rf "$staged.part" "$staged" ${wal:+"$wal.part" "$wal.part.tmp" "$wal"} # left by an interrupted attempt
 if [ -n "$wal" ]; then
-    prepare_wal_directory "${wal%/*}" "$owner" || { echo "cannot give ${wal%/*} to $owner"; exit 1; }
+    prepare_directory "${wal%/*}" "$owner" || { echo "cannot give ${wal%/*} to $owner"; exit 1; }
 fi
 
 current_leader() {

@@ -11,6 +11,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.steps import probe_all, script_step, step_dir
 from orchestrator.core.plans.undo.phases import (
     PUT_BACK_TITLE,
@@ -132,10 +133,12 @@ def _cleanup_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
 
 
 def _join_cleanup_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
-    """Yield the step that deletes what a `join` has created outside the data directory.
+    """Yield the steps that delete what a `join` has created outside the data directory.
 
     The old data stays where it was set aside. Incomplete member data also stays, and the next run sets it aside.
     """
+    if master.name in target.hosts_with_step(StepName.RELEASE_HOSTS):
+        yield remove_names_step(master, target.plan.run)
     if master.name in target.hosts_with_step(StepName.COMMIT_JOIN):
         paths = target.in_target_run(master).join_leftovers
         yield removal_step(

@@ -19,6 +19,7 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import Machine, Master
+from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
@@ -168,16 +169,7 @@ def undo_release_phase(
     steps = [step for host in target.api_hosts if held for step in target.services.unhold_steps(host)]
     for master in target.masters:
         if master.name in hosts_with_entries:
-            hosts = master.host.paths.hosts
-            steps.append(
-                script_step(
-                    StepName.RELEASE_HOSTS,
-                    master,
-                    f"remove the run's lines from {hosts}",
-                    {"hosts": hosts, "undone": target.plan.run},
-                    rerunnable=True,
-                )
-            )
+            steps.append(remove_names_step(master, target.plan.run))
         steps += target.services.unhold_steps(master) if held else ()
         steps += [*removals(master), undo_release_step(master)]
     return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(target.api_hosts))

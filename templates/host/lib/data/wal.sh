@@ -44,12 +44,12 @@ is_old_wal() { # LIST FILE: LIST is RUN/kept.stats, the list of old files.
 }
 is_other_wal() { ! is_old_wal "$@"; }
 
-# prepare_wal_directory WAL 'UID:GID MODE LABEL': creates the directory with that owner, mode and SELinux label, unless
+# prepare_directory PATH 'UID:GID MODE LABEL': creates the directory with that owner, mode and SELinux label, unless
 # it already holds a WAL. On a new disk, it may be missing or have another owner.
-prepare_wal_directory() {
+prepare_directory() {
     [ -z "$(wal_files "$1")" ] || return 0
     set -f # The label is `?` if there is none.
-    set -- "$1" $2 # WAL UID:GID MODE LABEL
+    set -- "$1" $2 # PATH UID:GID MODE LABEL
     set +f
     if [ "$(stat -c %u:%g "$1" 2>/dev/null)" = "$2" ]; then return 0; fi
     (umask 022 && mkdir -p -m 700 "$1") || return 1 # etcd's user must be able to traverse new parent directories.

@@ -80,7 +80,6 @@ def facts_with_members(*members: str, learners: frozenset[str] = frozenset()) ->
     ("facts_by_host", "aided", "expected"),
     [
         (facts_with_members("etcd0"), False, []),
-        (facts_with_members("etcd0"), True, ["agent-joins"]),
         (facts_with_members("etcd0", "etcd1"), False, []),
         (facts_with_members("etcd0", "etcd2"), True, []),
         (facts_with_members("etcd0", "gone"), False, ["quorum-missing"]),
@@ -88,7 +87,6 @@ def facts_with_members(*members: str, learners: frozenset[str] = frozenset()) ->
     ],
     ids=[
         "second member",
-        "second member, aided",
         "listed but not running",
         "third member",
         "one of two voters dead",
