@@ -18,6 +18,11 @@ _DOCKER_RECORD = re.compile(r'\{"log":"((?:\\.|[^"\\])*)')
 _JSON_FIELDS = tuple(re.compile(rf'"{name}":"((?:\\.|[^"\\])*)"') for name in ("msg", "error", "err"))
 _ESCAPE = re.compile(r"\\(u00[0-7][0-9a-f]|.)")
 _HEADER = re.compile(r"^(?:[IWEF]\d{4} [\d:.]+ +\d+ \S+\] |[\d/-]{10} [\d:.]+ (?:[A-Z] \| )?)")  # klog's, etcd 3.4's
+_STRUCTURED = (  # klog's messages in which one quoted part says it all
+    re.compile(r'"command failed" err="(.*)"'),
+    re.compile(r'"(?:Failed to watch|Unhandled Error)" err="(.*)" logger=.*'),
+    re.compile(r'"([^"]+)"'),
+)
 _NOISE = re.compile(
     r"\s|$|goroutine \d|created by |\S+\(.*\)$|\[signal |[a-z0-9]{2,6} +0x|.*\] FLAG: "  # stack traces; flags' values
 )
@@ -128,8 +133,9 @@ def _unescape(text: str) -> str:
 def _quote(line: str) -> str:
     """Return a line's message for the screen. A long one loses its middle, because Go puts the root cause last."""
     message = _HEADER.sub("", log_message(line))
-    if quoted := re.fullmatch(r'"command failed" err="(.*)"', message) or re.fullmatch(r'"([^"]+)"', message):
-        message = _unescape(quoted[1])
+    for form in _STRUCTURED:
+        if match := form.fullmatch(message):
+            message = _unescape(match[1])
     message = printable(message)
     for pattern, replacement in _SECRETS:
         message = pattern.sub(replacement, message)

@@ -22,3 +22,8 @@ def test_kubelet_that_keeps_failing_beside_running_pods_has_its_log_quoted():
 def test_structured_message_is_not_quoted_twice():
     log = 'E1229 01:40:31.1 1 controllermanager.go:340] "leaderelection lost"'
     assert read_symptoms({"component_log": log}).log.complaints == ("leaderelection lost",)
+
+
+def test_failed_watch_is_quoted_by_its_error():
+    log = 'E1229 01:45:01.1 1 reflector.go:205] "Failed to watch" err="Unauthorized" logger="UnhandledError" type="x"'
+    assert read_symptoms({"component_log": log}).log.complaints == ("Unauthorized",)
