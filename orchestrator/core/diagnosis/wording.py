@@ -33,7 +33,7 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
     """Return the conclusion, its causes, and what to do."""
     if verdict.step is Remedy.CONTINUE_RUN:
         return (f"Run {state.open_run} is open: continue or undo it first.",)
-    sentences = (conclusion(state, verdict), *_causes(state, verdict), *_remarks(state), instruction(state, verdict))
+    sentences = (conclusion(state, verdict), *_remarks(state), *_causes(state, verdict), instruction(state, verdict))
     return tuple(filter(None, sentences))
 
 
@@ -100,7 +100,10 @@ def _remarks(state: ClusterState) -> Iterator[str]:
 
 def instruction(state: ClusterState, verdict: Verdict) -> str:
     if verdict.cause:
-        return _capitalized(f"{verdict.cause.remedy}.")
+        # One working controller holds the lease, and would hide the others from the next check.
+        alike = [part.host for part in state.services if part.fault and part.fault.summary == verdict.cause.summary]
+        also = f" Do the same on {join_names(alike[1:])}." if alike[1:] and verdict.step is Remedy.REPAIR else ""
+        return _capitalized(f"{verdict.cause.remedy}.{also}")
     if isinstance(verdict.step, Question):
         return _question(state, verdict)
     if verdict.source:

@@ -7,15 +7,17 @@ from dataclasses import dataclass
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.cluster_state import state_json
 from orchestrator.core.report.documents import CheckDocument
 from orchestrator.core.report.findings import findings_footer
 from orchestrator.core.report.output import Suggesting
-from orchestrator.errors import LoginError, OrchestratorError, UnreachableError
+from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError
 
 _IN_TABLE = ("quorum-healthy", "quorum-lost", "member-down", "client-port", "new-cluster", "split-cluster")
+_OF_CERTIFICATES = ("certificate-expiry", "kubelet-down")
 _IN_ERROR = ("no-answer", "slow-host")
 
 
@@ -38,6 +40,10 @@ class CheckResult(Suggesting):
         return [finding for finding in self.findings if not self._is_covered(finding)]
 
     def _is_covered(self, finding: Finding) -> bool:
+        if finding.severity is Severity.BLOCK and finding.name in _OF_CERTIFICATES:  # the error names these
+            services = self.diagnosis.state.services
+            expired = {part.host for part in services if part.kind is ServiceKind.CERTIFICATES and part.fault}
+            return isinstance(self.error, RefusedError) and expired.issuperset(finding.hosts or (finding.host,))
         if finding.severity is Severity.BLOCK:
             return finding.name in _IN_ERROR and isinstance(self.error, UnreachableError | LoginError)
         if finding.name in ("kubelet-down", "runtime-down"):

@@ -280,8 +280,6 @@ def test_wal_disk_is_reported_even_if_directory_is_missing(master: ManualMaster)
 
 def test_new_parents_of_wal_directory_are_traversable(host: FakeHost) -> None:
     wal = host.root / "disk/etcd/wal"
-    text = (
-        f'{read_templates()["host/lib/data/wal.sh"]}\numask 077; prepare_directory "$1" "$(id -u):$(id -g) 700 ?"'
-    )
+    text = f'{read_templates()["host/lib/data/wal.sh"]}\numask 077; prepare_directory "$1" "$(id -u):$(id -g) 700 ?"'
     subprocess.run((*host.shell, "-c", text, "sh", str(wal)), check=True)
     assert [path.stat().st_mode & 0o777 for path in (wal.parent, wal)] == [0o755, 0o700]

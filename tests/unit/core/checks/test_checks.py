@@ -617,7 +617,7 @@ def test_blocker_stops_the_command_with_its_remedy() -> None:
     assert refused.value.exit_code == 3
     assert refused.value.message.startswith(f"armed: {FIRST}: {DATA}/command exists")
     assert len(refused.value.message.splitlines()) == 2
-    assert f"; {findings(facts)[0].remedy} (and" in refused.value.message
+    assert f"; {findings(facts)[0].remedy}\n" in refused.value.message
     assert refused.value.next_step == suggest_variant("check", snapshot="a.db")
     with pytest.raises(RefusedError) as refused:
         refuse_blocked(findings(changed(free_inodes=1)), {"snapshot": "a.db"})
