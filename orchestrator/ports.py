@@ -161,10 +161,20 @@ class Connections:
 
     Attributes:
         failures: The error of each host whose login failed, by host name.
+        silent: The hosts among the failures that have shown no sign of life, and are still being tried.
     """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
     failures: dict[str, Output] = field(default_factory=dict)
+    silent: set[str] = field(default_factory=set)
+
+    def update(self, newer: Connections) -> None:
+        for host in newer.remotes:
+            self.failures.pop(host, None)
+        self.remotes.update(newer.remotes)
+        self.failures.update(newer.failures)
+        self.silent.difference_update(newer.hosts)
+        self.silent.update(newer.silent)
 
     @property
     def hosts(self) -> set[str]:

@@ -64,7 +64,7 @@ async def investigate(cluster: Cluster, clues: Clues) -> Clues:
 
 async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
-    observation = await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop], all_must_answer=False)
+    observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
     return diagnose(await investigate(cluster, first_clues(cluster, observation)))
 
 

@@ -99,7 +99,7 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
     """Return the file as it is stored, after a copy to the laptop unless it is a regular file here."""
     if isinstance(location, LocalLocation):
         return await _fetch_local(location, session)
-    cluster = await session.cluster() if isinstance(location, HostLocation) else None
+    cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
     session.reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
     spool, name = session.new_spool(), posixpath.basename(str(location))
     async with open_remote(location, cluster) as stored:

@@ -71,7 +71,7 @@ def backup(
     packing = make_codec_options(compress, encrypt_to or ())
     days = None if keep_days is None else retention_days(keep_days)
     request = BackupRequest(parse_destination(to), packing, all_masters, keep, days, with_secrets)
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, workers_later=True)
     show(run_command(take_backup, request, session), session, as_json)
 
 

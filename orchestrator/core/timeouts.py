@@ -156,6 +156,13 @@ SSH_CONFIG_S = 120.0
 CONNECT_S = 10.0
 """One SSH login, which is tried up to three times. Even a host behind two bastions on a bad link needs only seconds."""
 
+SILENT_S = 8.0
+"""Waiting for a needed host to accept the TCP connection. The request is sent at least four times: after 0, 1, 3 and
+7 s (RFC 6298). A host that accepts it is slow, not dead, and gets all its tries of CONNECT_S."""
+
+BRIEFLY_SILENT_S = 2.0
+"""The same for a host that the command can do without. This allows for one lost packet."""
+
 RECONNECT_S = 30.0
 """Reconnecting to a host that has responded before. A restarting switch or sshd is back within this time."""
 

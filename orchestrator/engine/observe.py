@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.core.checks.hosts import LOGIN_REFUSED_REMEDY, UNREACHABLE_REMEDY
@@ -84,13 +84,21 @@ async def observe(
     *,
     known: KnownFacts | None = None,
     with_members: bool = True,
+    wait_for: Callable[[str], Awaitable[None]] | None = None,
 ) -> Observation:
-    """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``."""
+    """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``.
+
+    ``wait_for`` gives a silent host more time to connect, while the others are examined.
+    """
     names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
     answers = known or KnownFacts()
 
     async def facts_of(host: Host) -> HostFacts | Output:
+        if wait_for and host.name in connections.silent:
+            await wait_for(host.name)
+        if host.name in connections.failures:
+            return connections.failures[host.name]
         store = answers.whole if with_members or host.name in answers.whole else answers.without_member
         if host.name not in store:
             store[host.name] = await _gather_facts(host, connections, distro, scripts, clock, with_member=with_members)
@@ -170,8 +178,6 @@ async def _gather_facts(
     with_member: bool,
 ) -> HostFacts | Output:
     """Return the facts of one host, or the failed output if they cannot be gathered."""
-    if host.name in connections.failures:
-        return connections.failures[host.name]
     remote = connections.remotes[host.name]
     before = clock.time()
     script = distro.host_query(host)

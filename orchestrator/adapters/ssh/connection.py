@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import re
 import socket
@@ -30,7 +31,16 @@ from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.timeouts import ACTION_POLL_S, CONNECT_S, HEARTBEAT_S, RECONNECT_S, SSH_CLOSE_S, STALLED_S
+from orchestrator.core.timeouts import (
+    ACTION_POLL_S,
+    BRIEFLY_SILENT_S,
+    CONNECT_S,
+    HEARTBEAT_S,
+    RECONNECT_S,
+    SILENT_S,
+    SSH_CLOSE_S,
+    STALLED_S,
+)
 from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
@@ -43,6 +53,8 @@ class Timeouts:
     Attributes:
         connect_timeout_s: How long connecting, logging in or opening a session may take.
         connect_tries: How many times the first connection to a host is tried.
+        silent_s: How long a command waits for the first sign of life from a host that it needs.
+        briefly_silent_s: The same for a host that it can do without.
         reconnect_s: How long to keep trying to reconnect to a host that was reachable before.
         keepalive_s: The interval of SSH keep-alive messages.
         heartbeat_s: The interval of the heartbeats that show a host that this program is still working on it.
@@ -53,6 +65,8 @@ class Timeouts:
 
     connect_timeout_s: float = CONNECT_S
     connect_tries: int = 3
+    silent_s: float = SILENT_S
+    briefly_silent_s: float = BRIEFLY_SILENT_S
     reconnect_s: float = RECONNECT_S
     keepalive_s: float = HEARTBEAT_S
     heartbeat_s: float = HEARTBEAT_S
@@ -68,6 +82,8 @@ class Timeouts:
         """
         return cls(
             connect_timeout_s=factor * CONNECT_S,
+            silent_s=factor * SILENT_S,
+            briefly_silent_s=factor * BRIEFLY_SILENT_S,
             reconnect_s=factor * RECONNECT_S,
             keepalive_s=factor * HEARTBEAT_S,
             stall_s=factor * STALLED_S,
@@ -105,6 +121,7 @@ class Connection:
         host_key: The fingerprint of the key that the host presented. It is set only if the key is trusted, or if no key
             is known for the host yet.
         public_key: The trusted host key in known_hosts format, after a successful login.
+        last_error: Why the latest try failed.
     """
 
     def __init__(self, endpoint: Endpoint, via: Connection | None, timeouts: Timeouts) -> None:
@@ -112,11 +129,31 @@ class Connection:
         self.host_key = ""
         self.public_key = ""
         self.login = ""
+        self.last_error = ""
+        self._tries: list[HostKeyCheck] = []
         self._via = via
         self._timeouts = timeouts
         self._lock = asyncio.Lock()
         self._connection: asyncssh.SSHClientConnection | None = None
         self._proxy: ProxyProcess | None = None
+
+    @property
+    def silent_hop(self) -> Connection | None:
+        """This connection, or that of a bastion on its way, if it has been tried and has never shown a sign of life."""
+        if not self._tries:
+            return self._via.silent_hop if self._via else None
+        accepted = [check.connection for check in self._tries if check.connection]
+        if self.endpoint.proxy_command:  # it accepts at once, so only sshd's greeting counts
+            accepted = [connection for connection in accepted if connection.get_extra_info("server_version")]
+        return None if accepted else self
+
+    def patience_s(self, *, is_needed: bool) -> float:
+        """Return how long a command waits for the first sign of life."""
+        if self.endpoint.proxy_command:  # it may take seconds to start, and hides whether the host has accepted
+            return math.inf if is_needed else self._timeouts.silent_s
+        if is_needed:
+            return max(self._timeouts.silent_s, self.endpoint.settings.connect_timeout)
+        return self._timeouts.briefly_silent_s
 
     async def open(self) -> None:
         """Connect for the first time, and retry a few times if the host is unreachable. Raises SshError."""
@@ -191,7 +228,8 @@ class Connection:
                     reason += _key_problem_hint(self.endpoint)
                 if failure is Failure.UNREACHABLE and proxy:
                     reason = await proxy.explain_failure(reason)
-                raise SshError(failure, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
+                self.last_error = f"{self.endpoint.name} ({self.endpoint}): {reason}"
+                raise SshError(failure, self.last_error) from error
             on_failure.pop_all()
         self._proxy = proxy
         self.login = connection.get_extra_info("username", "")
@@ -212,6 +250,8 @@ class Connection:
                 sock = await proxy.connect(passes_socket=settings.proxy_use_fdpass)
                 stack.push(lambda failed, *_: sock.close() if failed else None)
             keys = await stack.enter_async_context(offered_keys(endpoint))
+            if not self.login:
+                self._tries.append(check)
             return await asyncssh.connect(
                 settings.hostname,
                 settings.port,

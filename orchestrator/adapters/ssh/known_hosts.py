@@ -51,6 +51,7 @@ class HostKeyCheck(asyncssh.SSHClient):
     If the inventory pins (lists) keys for the host, only those are trusted. Otherwise the known_hosts files decide.
 
     Attributes:
+        connection: Set once the other end has accepted the TCP connection.
         presented_key: The key that the host presented, if it is in no known_hosts file.
         required_auth_method: The interactive login method that the host insists on, if any.
         known_hosts: The entries of the known_hosts files. There are none if the inventory pins keys.
@@ -60,6 +61,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         self._endpoint = endpoint
         self._pins = frozenset(_pin_fingerprint(pin) for pin in endpoint.pins)
         self._address = ""
+        self.connection: asyncssh.SSHClientConnection | None = None
         self.presented_key: asyncssh.SSHKey | None = None
         self.required_auth_method = ""
         self.known_hosts = _read_known_hosts(() if self._pins else endpoint.known_hosts)
@@ -112,7 +114,7 @@ class HostKeyCheck(asyncssh.SSHClient):
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         """Keep the connection, to look up the host's login methods later. asyncssh calls this method."""
-        self._connection = conn
+        self.connection = conn
 
     def kbdint_auth_requested(self) -> None:
         """Record that the host offers keyboard-interactive login, and decline it. asyncssh calls this method."""
@@ -124,7 +126,7 @@ class HostKeyCheck(asyncssh.SSHClient):
 
     def _record_auth_method(self, method: str) -> None:
         """Record an interactive method as required if the host does not offer public key login as an alternative."""
-        if "publickey" not in self._connection.get_server_auth_methods():
+        if self.connection and "publickey" not in self.connection.get_server_auth_methods():
             self.required_auth_method = self.required_auth_method or method
 
     def second_factor_message(self) -> str:

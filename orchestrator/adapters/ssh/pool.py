@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import resource
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -18,14 +19,14 @@ from typing import Self
 from orchestrator.adapters.ssh.compression import BandwidthLimit
 from orchestrator.adapters.ssh.connection import Connection, SshError, Timeouts
 from orchestrator.adapters.ssh.distributor import SshFileDistributor
+from orchestrator.adapters.ssh.login import Login
 from orchestrator.adapters.ssh.openssh import SshConfigResolver
 from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.outcome import Command
-from orchestrator.core.timeouts import CONNECT_S
+from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import Connections
 
@@ -34,12 +35,6 @@ MAX_CONCURRENT_LOGINS = 16
 
 An SSH key on a hardware token signs about three logins a second. With many more slots, logins would reach their 10 s
 timeout while they wait for the token.
-"""
-
-MAX_LOGIN_SLOT_S = CONNECT_S / 2
-"""How long one login may occupy a login slot.
-
-A slower login continues without a slot, because it is only waiting for the host and uses neither the CPU nor the token.
 """
 
 MAX_CONCURRENT_LOOKUPS = 8
@@ -75,6 +70,8 @@ class ConnectionPool:
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
         self._connections_by_host: dict[str, Connection] = {}
         self._remotes: dict[str, SshRemote] = {}
+        self._logins: dict[str, Login] = {}
+        self._sudo_locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._login_slots = asyncio.Semaphore(MAX_CONCURRENT_LOGINS)
 
     async def __aenter__(self) -> Self:
@@ -84,6 +81,9 @@ class ConnectionPool:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        for login in self._logins.values():
+            login.task.cancel()
+        await asyncio.gather(*(login.task for login in self._logins.values()), return_exceptions=True)
         await asyncio.gather(*(remote.close() for remote in self._remotes.values()))
         # Close the remaining connections, such as those to bastions. A bastion is closed after the hosts behind it.
         remaining = list(self._connections_by_endpoint.items())
@@ -94,18 +94,25 @@ class ConnectionPool:
             )
             remaining = [(endpoint, connection) for endpoint, connection in remaining if endpoint in bastions]
 
-    async def open(self, hosts: Sequence[str]) -> Connections:
-        """Log in to the hosts concurrently, and return the open connections and the failures. Raises UsageError."""
-        await self._resolve_routes(hosts)
-        connections = [self._host_connection(name) for name in hosts]
-        errors = await asyncio.gather(
-            *(
-                self._open_remote(self._inventory.host(name), connection)
-                for name, connection in zip(hosts, connections, strict=True)
-            )
-        )
-        failures = {name: error.to_output() for name, error in zip(hosts, errors, strict=True) if error}
-        return Connections({name: self._remotes[name] for name in hosts if name not in failures}, failures)
+    async def open(self, hosts: Sequence[str], are_needed: bool = True) -> Connections:
+        """Log in to the hosts concurrently, and return the open connections and the failures. Raises UsageError.
+
+        The login to a silent host goes on in the background, and a later call takes it up.
+        """
+        await self._resolve_routes([name for name in hosts if name not in self._connections_by_host])
+        for name in hosts:
+            if name not in self._logins:
+                self._logins[name] = Login(self._host_connection(name), self._login_slots)
+        results = await asyncio.gather(*(self._await_login(name, self._logins[name], are_needed) for name in hosts))
+        opened = Connections()
+        for result in results:
+            opened.update(result)
+        return opened
+
+    @property
+    def unanswered(self) -> list[str]:
+        """The hosts whose login has neither succeeded nor failed."""
+        return [name for name, login in self._logins.items() if not login.task.done()]
 
     async def _resolve_routes(self, names: Sequence[str]) -> None:
         """Look up the address and bastions of each host that uses an ssh_config, in threads. Raises UsageError."""
@@ -164,31 +171,31 @@ class ConnectionPool:
             self._connections_by_endpoint[endpoint] = Connection(endpoint, via, self._timeouts)
         return self._connections_by_endpoint[endpoint]
 
-    async def _open_remote(self, host: Host, connection: Connection) -> SshError | None:
-        """Log in to a host and create its ``SshRemote``. Return the error if that fails, and otherwise None."""
-        authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
-        shell = Shell(connection, self._timeouts, authenticate)
-        try:
-            await self._log_in(connection)
-            if host.name not in self._remotes:
-                await shell.detect_sudo(host.sudo)
-                if host.role is not Role.WORKER:  # open shells pay off only for repeated queries
-                    shell.keep_shells_ready()
-                self._remotes[host.name] = SshRemote(host, shell, self._templates)
-        except SshError as error:
-            return error
-        return None
+    async def _await_login(self, name: str, login: Login, is_needed: bool) -> Connections:
+        await login.wait(is_needed=is_needed)
+        if not login.task.done():
+            silence = Output(None, failure=Failure.UNREACHABLE, detail=login.describe_silence())
+            return Connections(failures={name: silence}, silent={name})
+        self._logins.pop(name, None)
+        if error := login.task.result() or await self._open_remote(self._inventory.host(name)):
+            return Connections(failures={name: error.to_output()})
+        return Connections({name: self._remotes[name]})
 
-    async def _log_in(self, connection: Connection) -> None:
-        """Wait for a free login slot, and log in. Raises SshError."""
-        async with self._login_slots:
-            opening = asyncio.create_task(connection.open())
+    async def _open_remote(self, host: Host) -> SshError | None:
+        """Create the host's ``SshRemote``, or return the error. This may prompt, so it never runs in the background."""
+        authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
+        shell = Shell(self._host_connection(host.name), self._timeouts, authenticate)
+        async with self._sudo_locks[host.name]:
+            if host.name in self._remotes:
+                return None
             try:
-                await asyncio.wait((opening,), timeout=MAX_LOGIN_SLOT_S)
-            except asyncio.CancelledError:
-                opening.cancel()
-                raise
-        await opening
+                await shell.detect_sudo(host.sudo)
+            except SshError as error:
+                return error
+            if host.role is not Role.WORKER:  # open shells pay off only for repeated queries
+                shell.keep_shells_ready()
+            self._remotes[host.name] = SshRemote(host, shell, self._templates)
+        return None
 
 
 def _raise_open_files_limit() -> None:

@@ -70,7 +70,7 @@ class BackupRequest:
 async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
     async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
         return await back_up(
-            await session.cluster(),
+            await session.cluster(needs=()),
             store,
             spool,
             all_masters=request.all_masters,
@@ -101,6 +101,8 @@ async def back_up(
 
     Raises RefusedError if no member responds, and OrchestratorError if none provides an intact snapshot.
     """
+    if all_masters or with_secrets:
+        await cluster.wait_for_silent(host.name for host in cluster.inventory.hosts_to_stop)
     observation = await _observe_masters(cluster, cluster.inventory.hosts_to_stop)
     at_utc = cluster.clock.now_utc()
     name = make_backup_name(cluster.inventory.cluster, at_utc)
@@ -214,7 +216,7 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     masters = {host.name for host in hosts}
     connected = masters & cluster.remotes.keys()
     cluster.reporter.note(f"checking {len(connected)} of {pluralize(len(masters), 'master')}")
-    observation = await cluster.observe(masters, all_must_answer=False)
+    observation = await cluster.observe_until_quorum(masters)
     refusals.refuse_claimed(observation)
     refusals.refuse_ambiguous_etcd(observation)
     for fault in (

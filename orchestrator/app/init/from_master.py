@@ -126,6 +126,7 @@ async def _connect(draft: Draft, session: Session) -> AsyncIterator[tuple[Cluste
     reconnect.
     """
     async with open_cluster(draft_to_inventory(draft), session.reporter, host_timeout=session.host_timeout) as cluster:
+        await cluster.wait_for_silent()
         new_keys = {
             host: cluster.fingerprint(host)
             for host, output in cluster.connections.failures.items()
@@ -139,6 +140,7 @@ async def _connect(draft: Draft, session: Session) -> AsyncIterator[tuple[Cluste
             return
     draft = draft.with_host_keys(new_keys)
     async with open_cluster(draft_to_inventory(draft), session.reporter, host_timeout=session.host_timeout) as cluster:
+        await cluster.wait_for_silent()
         yield cluster, draft
 
 

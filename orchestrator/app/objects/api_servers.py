@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from orchestrator.app.session import refusals
@@ -77,9 +78,17 @@ async def find_ready_api_server(session: Session) -> HostApiClient:
     Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
     server is ready.
     """
+    cluster = await session.cluster(needs=())
+    if cluster.connections.silent:
+        with suppress(UnreachableError):
+            return await _find_among_connected(session, cluster)
+        await cluster.wait_for_silent()
+    return await _find_among_connected(session, cluster)
+
+
+async def _find_among_connected(session: Session, cluster: Cluster) -> HostApiClient:
     # The completed inventory may name the controller-manager's kubeconfig, which lacks write access.
     declared = {host.name: host for host in session.inventory.hosts_to_stop}
-    cluster = await session.cluster()
     observation = await cluster.observe(
         declared.keys() & cluster.remotes.keys(), all_must_answer=False, with_members=False
     )

@@ -78,7 +78,7 @@ class _Log:
         source = await load_snapshot(request.backup, session) if request.backup else None
         backup = open_snapshot(source.path, allow_unhashed=True) if source else None
         address = source.address if source else ""
-        cluster = None if request.wal_directories else await session.cluster()
+        cluster = None if request.wal_directories else await session.cluster(needs=())
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
         inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
         writes = await session.cleanup.enter_async_context(inferring)
@@ -137,7 +137,7 @@ class _Log:
 
 
 async def _take_present(session: Session) -> ParsedSnapshot:
-    return open_snapshot(await take_present_snapshot(await session.cluster(), session.new_spool()))
+    return open_snapshot(await take_present_snapshot(await session.cluster(needs=()), session.new_spool()))
 
 
 @dataclass(frozen=True, slots=True)

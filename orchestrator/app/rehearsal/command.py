@@ -48,7 +48,7 @@ async def _on_host(host: str, request: RehearseRequest, session: Session) -> tup
     session.inventory.host(host)  # refuses another name before the first login
     try:
         source = await load_snapshot(request.snapshot, session)
-        cluster = await session.cluster()
+        cluster = await session.cluster(needs=())
         with request.binaries.extract_images(session.reporter) as binaries:
             return source.address, await rehearse_on_host(cluster, host, source, binaries)
     except asyncio.CancelledError as error:

@@ -130,7 +130,7 @@ async def open_wal(
     local = [source for directory in directories for source in find_local_sources(directory)]
     if cluster is None:
         return WalAccess(local, reporter, identity=identity)
-    observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
+    observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
     if local:
         return WalAccess(local, reporter, cluster, observation.facts_by_host, identity=identity)
     location = parse_location(base)

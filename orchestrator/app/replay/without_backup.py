@@ -44,7 +44,9 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
 
     The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
     """
-    cluster, spool, counter = await session.cluster(), session.new_spool(), KeyCounter()
+    cluster = await session.cluster(needs=())
+    spool = session.new_spool()
+    counter = KeyCounter()
     path = await take_present_snapshot(cluster, spool)
     present = open_snapshot(path, counter)
     past = Past(present, None, counter.prefix(), (await keys.fetch()).try_decrypt)
@@ -65,7 +67,7 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
 
 async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
     """Save the members' history before the next compaction discards it."""
-    observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
+    observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
     refuse_claimed(observation)
     serving = [facts for facts in observation.facts_by_host.values() if facts.member.has_quorum]
     reasons = []

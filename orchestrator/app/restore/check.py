@@ -37,7 +37,7 @@ class CheckRequest:
 async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding."""
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
-    cluster = await session.cluster()
+    cluster = await session.cluster(needs=())
     scan = scan_snapshot(cluster, source.path, request.overrides) if source else None
     preflight = await checking.run_preflight(
         cluster,

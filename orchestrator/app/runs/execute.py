@@ -20,6 +20,7 @@ from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.evidence import collect_evidence
+from orchestrator.app.runs.history import connect_for_run
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -33,6 +34,7 @@ from orchestrator.app.runs.served import (
     query_old_pods,
 )
 from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
+from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
@@ -105,6 +107,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     Raises OrchestratorError, whose suggested command continues the run.
     """
     attempt = attempt or Attempt()
+    await verify_presumed_lost(cluster, plan)
     try:
         completed = await _run_attempt(cluster, plan, attempt)
     except _ImmediateExitError:  # exit without waiting for notifications
@@ -308,7 +311,7 @@ class ResumeRequest:
 async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
     """Continue a run from the state on its hosts. Raises LockedError if another process is still executing it."""
     snapshot = await load_snapshot(request.snapshot, session) if request.snapshot else None
-    cluster = await session.cluster()
+    cluster = await connect_for_run(session, request.run)
     await confirm_destroyed(session, cluster.inventory.left_out)
     return await _resume(session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None))
 

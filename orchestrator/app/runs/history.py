@@ -9,12 +9,14 @@ import asyncio
 import hashlib
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.session import Session
 from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import Claim
@@ -37,7 +39,14 @@ from orchestrator.core.runs.past import had_plan
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import join_names, printable
 from orchestrator.engine.observe import raise_if_unreachable, read_bytes
-from orchestrator.errors import HaltedError, LockedError, UnreachableError, UsageError, suggest_command
+from orchestrator.errors import (
+    HaltedError,
+    LockedError,
+    OrchestratorError,
+    UnreachableError,
+    UsageError,
+    suggest_command,
+)
 from orchestrator.formats import FormatError
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_model_memory
 from orchestrator.ports import HostReadError
@@ -165,6 +174,18 @@ class LoadedRun:
     is_ours: bool = False
 
 
+async def connect_for_run(session: Session, run: str | None) -> Cluster:
+    """Connect, without waiting for the hosts that this laptop has already left out of the run."""
+    cluster = await session.cluster(needs=())
+    needed = set(cluster.connections.silent)
+    with suppress(OrchestratorError):  # `load_run` reports it, once every host has had its time
+        if needed and (state := await lookup_run(cluster, run)):
+            for name, plan in (await state.read_plans(cluster)).items():
+                if plan and state.plan_hashes[name] in executed_plan_hashes(plan):
+                    needed -= {host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+    return await session.cluster(needs=needed)
+
+
 async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
     """Load a run and its plan. The masters that the operator or the plan leaves out are removed from the cluster.
 
@@ -223,6 +244,9 @@ async def require_run(cluster: Cluster, run: str | None) -> RunState:
     Raises UsageError if the reachable masters know no such run, and LockedError if two runs have claimed masters.
     """
     state = await lookup_run(cluster, run)
+    if state is None and cluster.connections.silent:
+        await cluster.wait_for_silent()
+        state = await lookup_run(cluster, run)
     if state is None:
         cluster.require_masters_connected()
         raise UsageError(f"no {'run ' + run if run else 'open run'} on any host", suggest_command("runs"))

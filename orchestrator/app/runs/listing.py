@@ -38,7 +38,7 @@ WATCH_INTERVAL_S = 5.0
 
 async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     """Return the state of the run, or of the open run. If none is open, return the recent runs and a diagnosis."""
-    cluster = await session.cluster()
+    cluster = await session.cluster(needs=())
     run_and_plan = await find_run_and_plan(cluster, run)
     if run_and_plan is None:
         runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnose_control_plane(cluster))
@@ -63,12 +63,13 @@ async def watch_status(run: str | None, session: Session, show: Callable[[RunSta
     show(status := await read_status(run, session))
     with suppress(CancelledError):  # Ctrl-C is the normal way to stop watching
         while isinstance(status, RunStatus) and status.summary.is_open:
-            await (await session.cluster()).clock.sleep(WATCH_INTERVAL_S)
+            cluster = await session.cluster(needs=())
+            await gather(cluster.clock.sleep(WATCH_INTERVAL_S), cluster.wait_for_silent())
             show(status := await read_status(run, session))
 
 
 async def list_runs(limit: int | None, session: Session) -> RunList:
-    cluster = await session.cluster()
+    cluster = await session.cluster(needs=())
     history, down = await read_history(cluster, limit), await down_in_cluster(cluster)
     unreachable, now_s = tuple(sorted(cluster.connections.failures)), cluster.clock.time()
     return RunList(cluster.inventory.cluster, history, unreachable, down, now_s)

@@ -11,9 +11,10 @@ import shutil
 from dataclasses import dataclass
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks import check_all, lasting_blockers
 from orchestrator.core.checks.backup_metadata import check_metadata
-from orchestrator.core.checks.cluster import missing_hook_finding
+from orchestrator.core.checks.cluster import check_left_out_masters, missing_hook_finding, presumed_lost_finding
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
@@ -21,8 +22,8 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
-from orchestrator.core.model.plan import StrategyName, ToolFile
-from orchestrator.core.text import pluralize
+from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import UsageError
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -58,9 +59,13 @@ async def run_preflight(
     if all_must_answer:
         cluster.require_masters_connected()
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
-    observation = await cluster.observe(all_must_answer=all_must_answer)
+    left_out = [host.name for host in cluster.inventory.left_out]
+    observation = await cluster.observe(all_must_answer=all_must_answer, optional=left_out)
+    presumed_lost = [name for name in left_out if name in cluster.connections.silent]
+    cluster.presumed_lost.update(presumed_lost)
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method)
+    findings += tuple(map(presumed_lost_finding, presumed_lost))
     if snapshot and backup_metadata.strip():
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))
@@ -70,6 +75,22 @@ async def run_preflight(
     if "volumes-policy" not in overrides:  # commands that restore nothing override this check, and run no hook
         findings += tuple(apply_overrides(finding, overrides) for finding in await _check_hook_executables(cluster))
     return PreflightResult(findings, observation, snapshot)
+
+
+async def verify_presumed_lost(cluster: Cluster, plan: Plan) -> None:
+    """Finish the check of the left-out masters that were silent during planning. Raises RefusedError or LockedError."""
+    if not cluster.presumed_lost:
+        return
+    cluster.reporter.note(f"making sure that there is no answer from {join_names(sorted(cluster.presumed_lost))}")
+    observation = await cluster.observe(cluster.presumed_lost)
+    refuse_claimed(observation, plan.undoes)
+    findings = [
+        apply_overrides(finding, frozenset(plan.overrides))
+        for finding in check_left_out_masters(cluster.inventory, observation.facts_by_host)
+    ]
+    refuse_blocked(findings)
+    for finding in findings:
+        cluster.reporter.note(f"warning: {finding.host}: {finding.what}")
 
 
 def find_lasting_blockers(

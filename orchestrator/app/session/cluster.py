@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
@@ -18,8 +19,8 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
-from orchestrator.core.text import pluralize
-from orchestrator.core.timeouts import HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
+from orchestrator.core.text import join_names, pluralize
+from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import KnownFacts, Observation, observe, raise_if_unreachable
@@ -45,7 +46,8 @@ class Cluster:
         create_distributor: Creates the adapter for master-to-master transfers, given the links and a rate limit.
         stream: Yields the output of a query on a host, up to a size in bytes.
         late: The masters that `resume --late` skips temporarily. They are not contacted, and catch up afterwards.
-        log_in: Opens connections to further hosts.
+        log_in: Opens connections to further hosts, given whether the command needs them.
+        presumed_lost: The left-out masters for which the checks did not wait. A run does, before its first change.
         started_s: When the command started, on the monotonic clock.
         was_unclaimed: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
             reserved any of them or was keeping their services stopped.
@@ -64,7 +66,8 @@ class Cluster:
     create_distributor: Callable[[Relay, float], FileDistributor] | None = None
     stream: Callable[[str, Command, int], AsyncIterator[bytes]] | None = None
     late: frozenset[str] = frozenset()
-    log_in: Callable[[Sequence[str]], Awaitable[Connections]] | None = None
+    log_in: Callable[[Sequence[str], bool], Awaitable[Connections]] | None = None
+    presumed_lost: set[str] = field(default_factory=set)
     started_s: float = 0.0
     was_unclaimed: bool = False
     inventory_path: str = ""
@@ -76,17 +79,21 @@ class Cluster:
         """The connected hosts, by name."""
         return dict(self.connections.remotes)
 
-    async def connect(self, hosts: Iterable[str]) -> None:
-        """Connect to the given hosts, except those for which a connection has already been tried."""
-        tried = self.connections.hosts
-        if self.log_in and (untried := [host for host in hosts if host not in tried]):
-            added = await self.log_in(untried)
-            self.connections.remotes.update(added.remotes)
-            self.connections.failures.update(added.failures)
+    async def connect(self, hosts: Iterable[str], *, are_needed: bool = True) -> None:
+        """Connect to those of the hosts that are untried or silent. Wait only briefly unless they ``are_needed``."""
+        decided = self.connections.hosts - self.connections.silent
+        if self.log_in and (undecided := [host for host in hosts if host not in decided]):
+            self.connections.update(await self.log_in(undecided, are_needed))
+
+    async def wait_for_silent(self, hosts: Iterable[str] | None = None) -> None:
+        """Give the silent ones among the hosts their full time. The default is every host that is not left out."""
+        if hosts is None:
+            hosts = (host.name for host in (*self.inventory.hosts_to_stop, *self.inventory.workers))
+        await self.connect(host for host in hosts if host in self.connections.silent)
 
     async def connect_workers(self) -> None:
         """Connect to the workers, if the command started without them."""
-        await self.connect(host.name for host in self.inventory.workers)
+        await self.connect((host.name for host in self.inventory.workers), are_needed=False)
 
     def command(self, script: Script) -> Command:
         """Return the command that runs a script on a host."""
@@ -106,11 +113,13 @@ class Cluster:
         all_must_answer: bool = True,
         with_members: bool = True,
         afresh: bool = False,
+        optional: Collection[str] = (),
     ) -> Observation:
         """Gather facts from the given hosts, or from all hosts, and fill the inventory's gaps from those facts.
 
         A command asks each host once, unless it needs the facts ``afresh`` because a run may have changed them. Without
-        ``with_members``, the facts may lack etcd's status and its data, which take most of the time.
+        ``with_members``, the facts may lack etcd's status and its data, which take most of the time. A silent host
+        gets its full time unless it is ``optional``.
 
         Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
@@ -123,6 +132,7 @@ class Cluster:
             only=hosts,
             known=None if afresh else self._known,
             with_members=with_members,
+            wait_for=lambda host: self.connect([host], are_needed=host not in optional),
         )
         if all_must_answer:
             observation.require_reachable(self.inventory)
@@ -134,6 +144,17 @@ class Cluster:
         }
         self.was_unclaimed = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
+
+    async def observe_until_quorum(self, hosts: Collection[str]) -> Observation:
+        """Gather facts, and do without a silent minority if a member has a quorum: it has every committed write."""
+        observation = await self.observe(hosts, all_must_answer=False, optional=hosts)
+        has_quorum = any(facts.member.has_quorum for facts in observation.facts_by_host.values())
+        # A member that has started a new cluster of its own has a quorum too.
+        answered = sum(host.name in observation.facts_by_host for host in self.inventory.masters)
+        is_majority = 2 * answered > len(self.inventory.masters)
+        if (has_quorum and is_majority) or self.connections.silent.isdisjoint(hosts):
+            return observation
+        return await self.observe(hosts, all_must_answer=False)
 
     def leave_out(self, names: Collection[str]) -> Cluster:
         """Return a cluster that shares these connections but leaves out the named masters and workers."""
@@ -155,6 +176,11 @@ class Cluster:
         raise_if_unreachable({name: failure for name, failure in self.connections.failures.items() if name in masters})
 
 
+def _note_unanswered(reporter: Reporter, hosts: Sequence[str]) -> None:
+    if hosts:
+        reporter.note(f"no answer yet from {join_names(hosts)}")
+
+
 @asynccontextmanager
 async def open_cluster(
     inventory: Inventory,
@@ -166,7 +192,7 @@ async def open_cluster(
     inventory_path: str = "",
     render: Render = render_nothing,
 ) -> AsyncIterator[Cluster]:
-    """Connect to all masters and workers concurrently, and yield the cluster.
+    """Connect to all masters and workers concurrently, and yield the cluster. Silent hosts are waited for briefly.
 
     With ``workers_later``, the workers are not contacted until ``Cluster.connect_workers`` is called. ``late`` names
     the masters that `resume --late` skips. They are not contacted, because waiting for them would prolong the outage.
@@ -193,7 +219,15 @@ async def open_cluster(
             inventory, templates, SudoPasswords(inventory).password_for, timeouts=timeouts
         ) as pool:
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
-            connections = await pool.open(names)
+            notice = asyncio.get_running_loop().call_later(
+                BRIEFLY_SILENT_S, lambda: _note_unanswered(reporter, pool.unanswered)
+            )
+            try:
+                connections = await pool.open(names, are_needed=False)
+            finally:
+                notice.cancel()
+            if not any(host.name in connections.remotes for host in inventory.masters):  # nothing to work on yet
+                connections.update(await pool.open([name for name in names if name in connections.silent]))
             connections.failures.update(late_outputs)
             yield Cluster(
                 inventory=inventory,

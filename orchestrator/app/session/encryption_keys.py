@@ -72,7 +72,7 @@ class KeySource:
         if not config:
             return cls(session, None)
         if isinstance(location := parse_location(config), HostLocation):
-            return cls(session, await read_remote_keys(await session.cluster(), location))
+            return cls(session, await read_remote_keys(await session.cluster(needs=[location.host]), location))
         return cls(session, read_local_keys(config))
 
     @property

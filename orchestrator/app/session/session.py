@@ -90,7 +90,8 @@ class Session:
         refuse_wrong_name(inventory.cluster, self.confirm)
         return inventory
 
-    async def cluster(self) -> Cluster:
+    async def cluster(self, needs: Collection[str] | None = None) -> Cluster:
+        """Connect, and wait for the hosts that the caller ``needs`` at once: by default, all that are not left out."""
         if self.connected is None:
             self.connected = await self.cleanup.enter_async_context(
                 open_cluster(
@@ -103,6 +104,7 @@ class Session:
                     render=self.render,
                 )
             )
+        await self.connected.wait_for_silent(needs)
         return self.connected
 
     def new_spool(self) -> Spool:

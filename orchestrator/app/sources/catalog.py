@@ -56,7 +56,7 @@ current time. If the newest backup is faulty, ``newest_good_backup`` falls back 
 
 async def list_backups(place: str, session: Session) -> BackupList:
     location = parse_location(place)
-    cluster = await session.cluster() if isinstance(location, HostLocation) else None
+    cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
     backups = await list_backups_at(location, cluster)
     return BackupList(place, backups, await wal_coverages_at(location, cluster, backups))
 
@@ -154,7 +154,7 @@ def _has_no_keys(database: Path) -> bool:
 
 
 async def _newest_in_directory(directory: Location, session: Session, pick: BackupPicker) -> Location:
-    cluster = await session.cluster() if isinstance(directory, HostLocation) else None
+    cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
     try:
         name = session.inventory.cluster if session.has_inventory or cluster else await _only_cluster_in(directory)
         return _announce_choice(session, *await newest_backup_at(directory, name, cluster, pick, session.reporter))

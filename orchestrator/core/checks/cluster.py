@@ -79,6 +79,11 @@ def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, Hos
             yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 
+def presumed_lost_finding(host: str) -> Finding:
+    what = "silent so far, and not waited for: a run waits before its first change, and stops if it finds etcd data"
+    return warn("left-out", host, what, "")
+
+
 def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the name in a master's peer URL resolves to another host, or if the master's address is ambiguous."""
     masters = {host.name: host for host in inventory.masters}

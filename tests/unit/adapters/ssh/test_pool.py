@@ -119,7 +119,7 @@ def test_unreachable_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) 
 
     If each kept its slot until it timed out, the last host would have to wait for most of them.
     """
-    monkeypatch.setattr(ssh, "MAX_LOGIN_SLOT_S", 0.02)
+    monkeypatch.setattr("orchestrator.adapters.ssh.login.MAX_LOGIN_SLOT_S", 0.02)
     unreachable = frozenset(NAMES[: 3 * ssh.MAX_CONCURRENT_LOGINS])
     network = install_network(monkeypatch, Network(unreachable=unreachable, timeout_s=3.0))
 

@@ -25,7 +25,7 @@ def test_workers_are_queried_once_their_phase_may_have_started(step: str, opened
     assert step in {planned_step.name for phase in run_plan.phases for planned_step in phase.steps}
     records = f"act {step} 1 ended 0"
 
-    async def log_in(names: Sequence[str]) -> Connections:
+    async def log_in(names: Sequence[str], are_needed: bool = True) -> Connections:
         return Connections({name: cast(Remote, Recorded(run_plan, {"acts": records})) for name in names})
 
     async def work() -> Cluster:
