@@ -19,6 +19,7 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_attempt_name
 from orchestrator.core import timeouts
+from orchestrator.core.checks.health import explain_failed_snapshot
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.start_requirements import etcd_binary_values
@@ -139,7 +140,10 @@ async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: 
     """
     script = cluster.distro.etcd.take_snapshot(cluster.inventory.host(facts.host), facts)
     async with remote_snapshot_job(cluster, facts, run) as job:
-        await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
+        try:
+            await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
+        except SnapshotJobError as error:
+            raise SnapshotJobError(explain_failed_snapshot(facts, str(error))) from error
         return await job.download(spool, name)
 
 

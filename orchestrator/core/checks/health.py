@@ -98,6 +98,14 @@ def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] 
     return shell_line((*program, *options, *user, *arguments))
 
 
+def explain_failed_snapshot(facts: HostFacts, reason: str) -> str:
+    """Add to the host's own reason what to do if etcd's authentication is on."""
+    if not (facts.member.live and facts.member.live.requires_user):
+        return reason
+    command = etcdctl_command(facts, "snapshot", "save", "snapshot.db")
+    return f"{reason}; etcd's authentication is on, and only its role root may take a snapshot: run there `{command}`"
+
+
 def common_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
     """Return the median revision, which most members have reached even if one reports a wrong value."""
     revisions = sorted(facts.member.revision for facts in facts_by_host.values())

@@ -15,8 +15,9 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.checks.health import explain_failed_snapshot
 from tests.integration.templates.host import FakeHost, ScriptResult, client_values
-from tests.support import snapshots
+from tests.support import builders, snapshots
 from tools.demo.certificates import CertificateAuthority
 
 
@@ -116,6 +117,38 @@ def test_snapshot_over_tls_with_curl_or_openssl(host: FakeHost, tmp_path: Path, 
         result = host.act("safeguard/take.sh", **client_values(url, stranger, peer))
     assert result.returncode == 0, result.stdout + result.stderr
     assert open_snapshot(host.folder / "safety.db").facts.hashed
+
+
+def test_address_that_the_certificate_lacks_is_named(host: FakeHost, tmp_path: Path) -> None:
+    with running_with_tls(tmp_path) as (member, pki):
+        url = member.client_url.replace("http://127.0.0.1", "https://localhost")
+        tls = (pki / "ca.crt", pki / "peer.crt", pki / "peer.key")
+        result = host.act("safeguard/take.sh", member=tmp_path / "etcd/member", **client_values(url, tls, tls))
+    assert result.returncode == 1
+    assert f"certificate is not valid for {url}" in result.stdout
+
+
+@pytest.mark.full
+def test_etcdctl_that_cannot_connect_gives_up(host: FakeHost, tmp_path: Path) -> None:
+    member, stopped = snapshots.members("etcd0", "etcd1")
+    with snapshots.running(member, tmp_path / "etcd"):
+        result = take_safety_snapshot(host, stopped.client_url, tmp_path / "etcd/member")
+    assert result.returncode == 1
+    assert "etcdctl cannot connect" in result.stdout
+
+
+def test_refusal_by_etcds_authentication_is_explained(host: FakeHost, tmp_path: Path) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "etcd"):
+        for words in ("user add root:secret", "auth enable"):
+            subprocess.run([snapshots.ETCDCTL, "--endpoints", member.client_url, *words.split()], check=True)
+        result = take_safety_snapshot(host, member.client_url, tmp_path / "etcd/member")
+    facts = builders.masters(quorum=True)["master-1"]
+    assert facts.member.live
+    facts = builders.altered(facts, live=replace(facts.member.live, requires_user=True))
+    explanation = explain_failed_snapshot(facts, result.stdout)
+    assert "user name is empty" in explanation
+    assert "--user=root snapshot save" in explanation
 
 
 def test_no_snapshot_is_requested_from_unresponsive_member(host: FakeHost) -> None:

@@ -8,12 +8,20 @@ if [ -n "$agent" ]; then
     may_run "$agent" || exit 1
     "$agent" etcd backup --file "$safety.part" || exit 1
 else
-    # A member that started without a quorum accepts connections but never responds. 28 is a timeout.
     fetch_s=20
     fetch GET "$client_url/version" "$client_address" "$client_ca" "$client_cert" "$client_key" >/dev/null 2>&1
-    [ $? != 28 ] || { echo "the member at $client_url does not respond: it may have lost its quorum"; exit 1; }
-    save_snapshot "$safety.part"
-    [ -s "$safety.part" ] || { echo "the member at $client_url sends no snapshot"; exit 1; }
+    case $? in
+    28) # A timeout: a member that started without a quorum accepts connections but never responds.
+        echo "the member at $client_url does not respond: it may have lost its quorum"
+        exit 1
+        ;;
+    51 | 60) # curl's codes for a server certificate that it cannot verify
+        echo "etcd's certificate is not valid for $client_url, which etcd advertises: check its names, dates and CA"
+        exit 1
+        ;;
+    esac
+    reason=$(save_snapshot "$safety.part" 2>&1 | tail -n 1)
+    [ -s "$safety.part" ] || { echo "the member at $client_url sends no snapshot${reason:+: $reason}"; exit 1; }
 fi
 # etcd ends a snapshot with the sha256 of all that precedes it (etcd 3.5, api/v3rpc/maintenance.go).
 size=$(stat -c %s "$safety.part")
