@@ -97,6 +97,8 @@ class RejoinPlanner:
     def _promote_step(self) -> Step:
         peer = self.others[0]
         values = {"peer_url": self.failed.etcd.peer_url, "member": peer.etcd.member_path, **client_values(peer.etcd)}
+        values["peer_address"] = peer_address(self.failed.host, self.failed.facts)
+        values["peer_ca"] = peer.etcd.peer_tls.ca
         title = "let the new member vote, once it has the others' data"
         return script_step(
             StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.PROOF_WAIT_S, rerunnable=True

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
@@ -90,9 +92,11 @@ def term(lab: Lab, host: str) -> int:
     return int(lab.etcdctl("get", "any", host=host)["header"]["raft_term"])
 
 
-def test_single_restored_master_rejects_old_member(scene: Scene) -> None:
-    """Two masters are declared destroyed, but one of them later starts on its old disk."""
-    lab, (survivor, returning, _) = scene.lab, [master.name for master in MASTERS]
+@pytest.mark.full
+def test_single_restored_master_rejects_old_member_until_it_joins(scene: Scene) -> None:
+    """Two masters are declared destroyed, but one of them later starts on its old disk. Then both join."""
+    lab = scene.lab
+    survivor, returning, last = (master.name for master in MASTERS)
     each(MASTERS[1:], lambda master: lab.kill(master.name))
     without_lost = [word for master in MASTERS[1:] for word in ("--without", master.name, "--destroyed", master.name)]
     aided = scene.laptop.run(*scene.restore, *without_lost)
@@ -112,3 +116,16 @@ def test_single_restored_master_rejects_old_member(scene: Scene) -> None:
     assert lab.hashkv(returning).cluster_id == scene.old_id != proof["cluster_id"]
     assert members() == [MASTERS[0].member]
     lab.put(f"{KNOWN}after", "written beside the old member", survivor)
+
+    hosts_file = lab.exec(returning, ["cat", "/etc/hosts"])
+    joined = scene.laptop.run("join", returning, "-i", scene.inventory, "--confirm", "lab")
+    assert joined.code == 0, joined
+    assert lab.exec(returning, ["cat", "/etc/hosts"]) == hosts_file
+    lab.wake(last)
+    wait(lambda: lab.succeeds(last, ["sh", "-c", refused]), f"{last} refused by the others")
+    joined = scene.laptop.run("join", last, "-i", scene.inventory, "--confirm", "lab")
+    assert joined.code == 0, joined
+    listed = lab.etcdctl("member", "list", host=survivor)["members"]
+    assert [member.get("isLearner", False) for member in listed] == [False] * 3
+    assert len(truth.hashes(lab)) == 1
+    assert lab.range(f"{KNOWN}after", last) == {f"{KNOWN}after": b"written beside the old member"}

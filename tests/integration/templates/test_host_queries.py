@@ -267,3 +267,19 @@ def test_query_fails_if_one_of_its_halves_is_cut_short(host: FakeHost, functions
     library = "".join(read_templates()[f"host/lib/facts/{name}.sh"] for name in ("facts", "side_by_side"))
     text = f"{library}whole() {{ fact a echo 1; }}\ncut() {{ whole; exit 2; }}\nside_by_side {functions}"
     assert subprocess.run((*host.shell, "-c", text), check=False).returncode == code
+
+
+def test_missing_data_directory_has_a_disk_unless_its_own_is_not_mounted(host: FakeHost) -> None:
+    data = host.root / "disk/lib/etcd"
+    values = volume_values(data, data / "member", "http://127.0.0.1:1", "http://127.0.0.1:1")
+    host.program("findmnt", "echo /")
+    assert host.facts("observe/volume.sh", **values)["parent_disk"].strip()
+    host.program("findmnt", f"echo '{host.root}/disk'")
+    assert not host.facts("observe/volume.sh", **values).get("parent_disk", "").strip()
+
+
+def test_empty_file_does_not_count_as_installed(host: FakeHost) -> None:
+    paths = [host.root / name for name in ("a key", "empty", "absent")]
+    paths[0].write_text("key")
+    paths[1].touch()
+    assert host.look("observe/existing.sh", paths=paths).stdout == f"{paths[0]}\n"

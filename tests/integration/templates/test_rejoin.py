@@ -81,7 +81,7 @@ class Cluster:
     def promote(self) -> ScriptResult:
         contact = self.contact
         values = {"member": self.data(contact) / "member", **client_values(contact.client_url)}
-        return self.host.act("start/promote.sh", peer_url=self.lost.peer_url, **values)
+        return self.host.act("start/promote.sh", peer_url=self.lost.peer_url, peer_address="127.0.0.1", **values)
 
     def learners(self) -> list[str]:
         members = snapshots.call(self.contact, "cluster/member/list", {})["members"]
@@ -171,12 +171,17 @@ def test_single_member_serves_while_second_joins(host: FakeHost) -> None:
     ):
         snapshots.wait_for_cluster_version(cluster.contact)
         host.hold()
+        shutil.rmtree(cluster.data(cluster.lost), ignore_errors=True)  # as on a new machine
         for action in (cluster.aside, cluster.readmit):
             result = action()
             assert result.returncode == 0, result.stdout + result.stderr
         snapshots.put(cluster.contact, "/registry/pods/meanwhile", b"written")
         result = cluster.join(cluster.newest_revision(), others=f"{cluster.contact.peer_url}=127.0.0.1")
         assert result.returncode == 0, result.stdout + result.stderr
+        host.program("sleep", 'kill "$PPID"')  # ends the script after its first try
+        assert cluster.promote().returncode != 0
+        (host.programs / "sleep").unlink()
+        assert cluster.learners() == [cluster.lost.peer_url], "it has caught up, but does not run"
         snapshots.put(cluster.contact, "/registry/pods/before-it-starts", b"written")
         with cluster.run(cluster.lost):
             result = cluster.promote()

@@ -7,9 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.join import check_join, check_join_disk_space
-from orchestrator.core.checks.volume import WAL_BYTES
-from orchestrator.core.hosts.host_facts import Disk, HostFacts
+from orchestrator.core.checks.etcd_unit import check_etcd_installed, needed_files
+from orchestrator.core.checks.join import check_join, check_join_disk_space, check_join_past_agent
+from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume
+from orchestrator.core.hosts.host_facts import Disk, HostFacts, restored_data_owner
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Judge, Order
@@ -247,3 +249,58 @@ def test_authentication_blocks_before_the_member_is_stopped() -> None:
         for name, facts in facts_with_members("etcd0", "etcd2").items()
     }
     assert [finding.name for finding in check_join(facts_by_host, FAILED, aided=False)] == ["etcd-auth"]
+
+
+def kublr_steps(*members: str) -> list[str]:
+    """Return the steps on a joining master whose pod alone resolves the peers' names."""
+    facts_by_host = facts_with_members(*members)
+    aliases = {f"etcd{number}.kublr.local": f"10.0.0.{number}" for number in range(3)}
+    etcd = replace(etcd_of(facts_by_host[FAILED]), aliases=aliases)
+    facts_by_host[FAILED] = altered(facts_by_host[FAILED], config=etcd, resolves={})
+    phases = JoinPlanner(inventory(), facts_by_host, KUBLR, RUN, LAPTOP, FAILED).phases()
+    return [step.name for phase in phases for step in phase.steps if step.host == FAILED]
+
+
+def test_agent_adds_only_the_last_missing_member() -> None:
+    own = ["resolve.hosts", "stop.hold", "commit.join", "start.services", "release.hosts"]
+    assert [name for name in kublr_steps("etcd0") if name in (*own, "commit.reinit")] == own
+    assert "commit.reinit" in kublr_steps("etcd0", "etcd2")
+
+
+@pytest.mark.parametrize(("version", "severity"), [("3.4.3", Severity.WARN), ("3.2.18", Severity.BLOCK)])
+def test_second_member_joins_past_the_agent_only_as_learner(version: str, severity: Severity) -> None:
+    facts_by_host = {
+        name: altered(facts, live=facts.member.live and replace(facts.member.live, version=version))
+        for name, facts in facts_with_members("etcd0").items()
+    }
+    (finding,) = check_join_past_agent(inventory(), facts_by_host, FAILED)
+    assert (finding.name, finding.severity) == ("agent-joins", severity)
+
+
+@pytest.mark.parametrize(
+    ("joining", "parent", "expected"),
+    [(FAILED, Disk("root", GIB), []), (FAILED, None, ["data-volume"]), ("", Disk("root", GIB), ["data-volume"])],
+    ids=["new machine", "disk not mounted", "restore"],
+)
+def test_join_creates_the_data_directory(joining: str, parent: Disk | None, expected: list[str]) -> None:
+    facts = altered(cluster_facts(FAILED)[FAILED], data_disk=None, parent_disk=parent)
+    findings = check_data_volume(inventory().host(FAILED), facts, RestoreMethod("manual", joining=joining))
+    assert [finding.name for finding in findings] == expected
+
+
+def test_new_data_belongs_to_the_user_of_the_hosts_own_unit() -> None:
+    facts = cluster_facts()[FAILED]
+    new = altered(facts, owner="", config=replace(etcd_of(facts), program="/usr/bin/etcd", owner="105:109"))
+    assert restored_data_owner(new, [altered(facts, owner="998:998 700 ?")]) == "105:109 700 ?"
+
+
+def test_all_that_an_etcd_unit_lacks_is_named_at_once() -> None:
+    facts = cluster_facts()["master-1"]
+    etcd = replace(etcd_of(facts), program="/usr/bin/etcd")
+    installed = altered(facts, config=etcd)
+    assert not list(check_etcd_installed(installed, installed, "etcd.service", needed_files(installed, installed)))
+    for host, lacks_unit in ((HostFacts(FAILED), True), (installed, False)):
+        (finding,) = check_etcd_installed(host, installed, "etcd.service", [etcd.peer_tls.ca])
+        assert all(path in finding.what for path in (etcd.program, etcd.peer_tls.cert, etcd.peer_tls.key))
+        assert etcd.peer_tls.ca not in finding.what
+        assert ("the unit etcd.service" in finding.what) is lacks_unit
