@@ -1,6 +1,6 @@
 # Each benchmark prints its results; docs/benchmarks.md has the current ones.
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)
-# make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script (8 minutes)
+# make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script; dead masters (CASE=dead)
 # make bench-transfer  copy one file to every master over a slow link: orchestrator, scp, Ansible (SIZE, MBIT_S)
 # make bench-objects   `recover` of 5,000 objects against `kubectl create`; `snapshot diff` against `inspect` (5 minutes)
 # make bench-replay    `snapshot replay` of five WAL segments against a real etcd, and `changes` (SCALE=0.02 is a quick try)

@@ -3,6 +3,7 @@
 Each round destroys the databases of two of three masters of a real kubeadm cluster, and waits until no API server is
 ready. The time runs from the first command until every API server responds to /readyz.
 
+    CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both)
     ROUNDS    rounds per variant (3)
     SIZE_MB   size of the backup (20)
     MBIT_S    speed of the link from the laptop (unlimited)
@@ -26,6 +27,7 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real import kubeadm
 from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.scene import Scene
+from tools.bench.dead_masters import measure_dead_masters
 from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.real import seed
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
@@ -87,33 +89,45 @@ def run_round(bench: Bench, name: str) -> tuple[str, float]:
     return name, took_s
 
 
-def main() -> int:
-    try:
-        real = replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT)
-        was_up = real.is_up()
-        real.up()
-        seed(real, int(os.environ.get("SIZE_MB") or 20))
-        for master in real.hosts.masters:  # the script assumes that etcdutl is installed
-            tool = str(real.folder / "bin" / "etcdutl")
-            run(["docker", "cp", "--follow-link", tool, f"{real.machines.container(master.name)}:{TOOL}"])
-        with tempfile.TemporaryDirectory() as directory:
-            scene = Scene(real)
-            scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
-            rounds = int(os.environ.get("ROUNDS") or 3)
-            load_before = load_average()
-            mbit_s = int(os.environ.get("MBIT_S") or 0)
-            with shaped(f"br-{real.machines.name}", mbit_s) if mbit_s else nullcontext():
-                results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
-    except LabError as error:
-        print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
-        return 1
+def compare_with_script(real: RealCluster) -> None:
+    seed(real, int(os.environ.get("SIZE_MB") or 20))
+    for master in real.hosts.masters:  # the script assumes that etcdutl is installed
+        tool = str(real.folder / "bin" / "etcdutl")
+        run(["docker", "cp", "--follow-link", tool, f"{real.machines.container(master.name)}:{TOOL}"])
+    with tempfile.TemporaryDirectory() as directory:
+        scene = Scene(real)
+        scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
+        rounds = int(os.environ.get("ROUNDS") or 3)
+        load_before = load_average()
+        mbit_s = int(os.environ.get("MBIT_S") or 0)
+        with shaped(f"br-{real.machines.name}", mbit_s) if mbit_s else nullcontext():
+            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
     times = {name: [took_s for variant, took_s in results if variant == name] for name in (OURS, SCRIPT)}
     print(f"{describe_machine(load_before)}\n")
     for name, seconds in times.items():
         print(f"{name}: median {statistics.median(seconds):.1f} s ({min(seconds):.1f} to {max(seconds):.1f})")
     ratio = statistics.median(times[OURS]) / statistics.median(times[SCRIPT])
     print(f"ratio disaster-vs-script: {ratio:.2f}")
-    if not was_up:
+
+
+def main() -> int:
+    case = os.environ.get("CASE", "")
+    if case not in ("", "damaged", "dead"):
+        print(f"error: unknown CASE {case} (expected damaged or dead)", file=sys.stderr)
+        return 2
+    try:
+        real = replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT)
+        keeps_cluster = real.is_up() and case == "damaged"
+        real.up()
+        if case != "dead":
+            compare_with_script(real)
+        if case != "damaged":
+            with tempfile.TemporaryDirectory() as home:
+                print(*measure_dead_masters(real, Laptop(Path(home), None)), sep="\n")
+    except LabError as error:
+        print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
+        return 1
+    if not keeps_cluster:
         real.down()
     return 0
 
