@@ -14,7 +14,12 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks import check_all, lasting_blockers
 from orchestrator.core.checks.backup_metadata import check_metadata
-from orchestrator.core.checks.cluster import check_left_out_masters, missing_hook_finding, presumed_lost_finding
+from orchestrator.core.checks.cluster import (
+    check_left_out_masters,
+    check_unexamined_left_out,
+    missing_hook_finding,
+    presumed_lost_finding,
+)
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
@@ -69,6 +74,7 @@ async def run_preflight(
     if snapshot and backup_metadata.strip():
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))
+    findings += tuple(check_unexamined_left_out(cluster.inventory, observation.unreachable))
     findings = sort_findings(
         (*findings, *unreachable_host_findings(cluster.inventory, observation.reasons, observation.timed_out))
     )
@@ -88,6 +94,7 @@ async def verify_presumed_lost(cluster: Cluster, plan: Plan) -> None:
         apply_overrides(finding, frozenset(plan.overrides))
         for finding in check_left_out_masters(cluster.inventory, observation.facts_by_host)
     ]
+    findings += check_unexamined_left_out(cluster.inventory, observation.unreachable)
     refuse_blocked(findings)
     for finding in findings:
         cluster.reporter.note(f"warning: {finding.host}: {finding.what}")

@@ -16,6 +16,7 @@ from orchestrator.core.hosts.network import (
 )
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import agree, pluralize
 
 
@@ -76,6 +77,22 @@ def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, Hos
             yield block("left-out", host.name, f"{what}: only a lost master can be left out", remedy)
         elif facts and facts.member.config is None:
             what = "whether it still has etcd data: the host is reachable, but its etcd configuration cannot be read"
+            yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
+
+
+def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Output]) -> Iterator[Finding]:
+    """Report a left-out master that answers, but was not examined.
+
+    One that is only slow blocks. One that refuses the login or has another host key may be its replacement.
+    """
+    for host in inventory.left_out:
+        output = failures.get(host.name)
+        if output is None or output.failure is Failure.UNREACHABLE:
+            continue
+        what = f"whether it still has etcd data: it answers, but cannot be examined ({output.detail})"
+        if output.failure is Failure.TIMEOUT:
+            yield block("left-out", host.name, f"unknown {what}", "power it off, or add --host-timeout SECONDS")
+        else:
             yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 

@@ -12,6 +12,7 @@ from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.session.checking import PreflightResult, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.core.checks.cluster import check_unexamined_left_out
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import KUBLR
@@ -90,3 +91,11 @@ def test_cause_is_first_among_findings_and_last_on_the_screen() -> None:
     assert result.error is not None  # its clock was recorded long ago
     assert "address already in use" in result.findings[0].what
     assert "address already in use" in result.diagnosis.text
+
+
+@pytest.mark.parametrize(
+    ("failure", "severities"), [(Failure.UNREACHABLE, []), (Failure.HOST_KEY, ["warn"]), (Failure.TIMEOUT, ["block"])]
+)
+def test_left_out_master_that_answers_is_not_taken_for_dead(failure, severities):
+    found = check_unexamined_left_out(inventory().leave_out(["master-2"]), {"master-2": Output(None, failure=failure)})
+    assert [finding.severity for finding in found] == severities
