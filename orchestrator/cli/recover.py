@@ -10,9 +10,11 @@ from typing import Annotated
 import typer
 
 from orchestrator.adapters.screen.snapshot_tables import print_changes
-from orchestrator.app.objects.changes import ChangesRequest, LogRequest, UndoRequest, find_changes
+from orchestrator.app.objects.change_log import LogRequest
+from orchestrator.app.objects.changes import ChangesRequest, find_changes
 from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
 from orchestrator.app.objects.recovery_source import RecoveryRequest
+from orchestrator.app.objects.undo_source import UndoRequest
 from orchestrator.app.replay.without_backup import HistoryRequest
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, parse_at

@@ -17,13 +17,13 @@ from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.app.objects.api_servers import find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
-from orchestrator.app.objects.changes import UndoRequest, load_undo
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
+from orchestrator.app.objects.undo_source import UndoRequest, load_undo
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
 from orchestrator.app.session.confirm import confirm_name
 from orchestrator.app.session.encryption_keys import KeySource

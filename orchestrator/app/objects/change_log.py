@@ -1,0 +1,130 @@
+"""The writes that `changes` and `recover --undo` read, and the values from before them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.replay.changes import WalWrites, infer_writes
+from orchestrator.app.replay.kinds import CRD_DIRECTORY, definitions_in
+from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.replay.without_backup import take_present_snapshot
+from orchestrator.app.session.encryption_keys import KeySource
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.objects.resource_names import UnknownKindError, resolve_kinds
+from orchestrator.core.replay.actions import ActionFinder
+from orchestrator.core.replay.changes import ChangeFilter, key_filter
+from orchestrator.core.replay.edits import ObjectReader, earlier_values, find_edits
+from orchestrator.core.replay.timeline import find_resource
+from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.kubernetes.fields import encryption_key_name
+from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, parse_key
+
+
+@dataclass(frozen=True, slots=True)
+class LogRequest:
+    """Where to read the writes. Without directories, the masters' WALs are read. A backup supplies earlier values."""
+
+    wal_directories: Sequence[Path] = ()
+    identity: Path | None = None
+    backup: SnapshotRequest | None = None
+
+
+@dataclass(slots=True)
+class ChangeLog:
+    """The writes of a WAL, and the snapshots that have the values from before it.
+
+    Attributes:
+        present: A fresh snapshot, which has the members' history.
+        notes: What could not be read.
+    """
+
+    session: Session
+    keys: KeySource
+    writes: WalWrites
+    notes: list[str]
+    backup: ParsedSnapshot | None
+    backup_address: str
+    present: ParsedSnapshot | None
+    _has_asked_members: bool = field(init=False, default=False)
+
+    @classmethod
+    async def read(
+        cls,
+        request: LogRequest,
+        kinds: str,
+        keys: KeySource,
+        session: Session,
+        present: ParsedSnapshot | None = None,
+        since_s: float | None = None,
+    ) -> ChangeLog:
+        source = await load_snapshot(request.backup, session) if request.backup else None
+        backup = open_snapshot(source.path, allow_unhashed=True) if source else None
+        address = source.address if source else ""
+        cluster = None if request.wal_directories else await session.cluster(needs=())
+        wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
+        inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
+        writes = await session.cleanup.enter_async_context(inferring)
+        if writes.log.has_encrypted_values:
+            await keys.fetch()
+        notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
+        return cls(session, keys, writes, notes, backup, address, present)
+
+    @property
+    def reader(self) -> ObjectReader:
+        return ObjectReader(read_schema(), self.keys.known.try_decrypt)
+
+    @property
+    def snapshots(self) -> list[ParsedSnapshot]:
+        return list(filter(None, (self.backup, self.present)))
+
+    async def ask_members(self) -> bool:
+        """Read the members' history once, if there is an inventory. Return whether this call has read it."""
+        if self.present or self._has_asked_members or not self.session.has_inventory:
+            return False
+        self._has_asked_members = True
+        try:
+            self.present = await take_present(self.session)
+        except OrchestratorError as error:
+            self.notes.append(error.message)
+        return self.present is not None
+
+    async def find_actions(self, wanted: ChangeFilter, first: int) -> ActionFinder:
+        log = self.writes.log
+        earlier = {**self.writes.earlier, **earlier_values(log, self.snapshots)}
+        if any(map(encryption_key_name, earlier.values())):
+            await self.keys.fetch()
+        with interruptible():
+            edits = find_edits(log.writes(), self.writes.prefix, self.reader, earlier, first)
+            return ActionFinder(wanted, first).add_all(edits)
+
+    async def resolve_kinds(self, text: str) -> tuple[str, ...]:
+        """Resolve kinds by the CRDs in the WAL and the snapshots. Raises UsageError."""
+        seen = {parse_key(self.writes.prefix, write.key).resource for write in self.writes.log.writes()}
+        if not all(find_resource(word, {*seen, *BUILT_IN_RESOURCES}) for word in text.split(",")):
+            await self.ask_members()
+        try:
+            return resolve_kinds(text, seen, self._definitions)
+        except UnknownKindError as error:
+            if not self.snapshots:
+                error.message += "; a CRD from before the WAL is known only with -i or --snapshot"
+            raise
+
+    def _definitions(self) -> list[Any]:
+        values = {
+            write.key: write.value for write in self.writes.log.writes() if CRD_DIRECTORY in write.key and write.value
+        }
+        logged = filter(None, (self.reader.read(value, key) for key, value in values.items()))
+        stored = (found for snapshot in self.snapshots for found in definitions_in(snapshot, self.keys.known))
+        return list({definition["metadata"]["name"]: definition for definition in (*stored, *logged)}.values())
+
+
+async def take_present(session: Session) -> ParsedSnapshot:
+    return open_snapshot(await take_present_snapshot(await session.cluster(needs=()), session.new_spool()))

@@ -1,0 +1,57 @@
+"""The objects for `recover --undo`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from orchestrator.app.objects.change_log import ChangeLog, LogRequest, take_present
+from orchestrator.app.replay.without_backup import write_objects
+from orchestrator.app.session.encryption_keys import KeySource
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
+from orchestrator.core.replay.reconstruction import Past, Value, logged_values, values_at
+from orchestrator.core.replay.undo import RevisionRange, Undo, plan_undo
+from orchestrator.errors import UsageError
+from orchestrator.kubernetes.registry import ObjectKey
+
+
+@dataclass(frozen=True, slots=True)
+class UndoRequest(LogRequest):
+    revisions: RevisionRange = field(kw_only=True)
+
+
+async def load_undo(
+    request: UndoRequest, names: Sequence[str], namespaces: Sequence[str], keys: KeySource, session: Session
+) -> tuple[ReadableSnapshot, Undo]:
+    """Return the objects of an action, narrowed to those names and namespaces, and a snapshot from before it."""
+    # Take the snapshot first: the next compaction may discard the values.
+    present = await take_present(session) if session.has_inventory or not request.wal_directories else None
+    log, revisions = await ChangeLog.read(request, "", keys, session, present), request.revisions
+    found = await log.find_actions(ChangeFilter(), revisions.first)
+    undo = plan_undo(found, revisions, log.writes.log, log.reader)
+    filters = [
+        ChangeFilter(await log.resolve_kinds(kinds) if kinds else (), name, namespace)
+        for kinds, _, name in (word.partition("/") for word in names or ("",))
+        for namespace in namespaces or ("",)
+    ]
+    targets = {key: target for key, target in undo.targets.items() if _is_selected(key, filters)}
+    undo = replace(undo, targets=targets, created=tuple(key for key in undo.created if _is_selected(key, filters)))
+    if not (undo.targets or undo.created) and (names or namespaces):
+        raise UsageError(f"revisions {revisions} changed no such object")
+    # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
+    decrypt, revision = keys.known.try_decrypt, revisions.first - 1
+    values: dict[bytes, Value]
+    if base := log.present or log.backup:
+        values = values_at(Past(base, log.writes.log, log.writes.prefix, decrypt), revision)
+    else:
+        values = {key: value for key, value in logged_values(log.writes.log, revision, decrypt).items() if value}
+    for note in log.notes:
+        session.warn(note)
+    description = f"the state before revisions {revisions}"
+    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo
+
+
+def _is_selected(key: ObjectKey, filters: Sequence[ChangeFilter]) -> bool:
+    return any(wanted.selects(key, ChangeVerb.UPDATED) for wanted in filters)
