@@ -30,7 +30,7 @@ from orchestrator.errors import UsageError, suggest_retry
 from orchestrator.formats import DEFAULT_INVENTORY
 
 commands = typer.Typer()
-_OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
+_OVERRIDES = ("being-deleted", "other-cluster", "unhashed", "unproven-value")
 
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.objects.earlier_backups import Backup, BackupSearch, read_backup
 from orchestrator.app.replay.changes import WalWrites, infer_writes
 from orchestrator.app.replay.kinds import CRD_DIRECTORY, definitions_in
 from orchestrator.app.replay.wal import open_wal
@@ -16,11 +17,13 @@ from orchestrator.app.replay.without_backup import take_present_snapshot
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
-from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.sources.catalog import list_good_backups
 from orchestrator.core.objects.resource_names import UnknownKindError, resolve_kinds
 from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, key_filter
-from orchestrator.core.replay.edits import ObjectReader, earlier_values, find_edits
+from orchestrator.core.replay.earlier import EarlierValues, are_different_clusters
+from orchestrator.core.replay.edits import Edit, ObjectReader, find_edits
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
@@ -42,6 +45,7 @@ class ChangeLog:
     """The writes of a WAL, and the snapshots that have the values from before it.
 
     Attributes:
+        backup: The first backup that was read.
         present: A fresh snapshot, which has the members' history.
         notes: What could not be read.
     """
@@ -50,9 +54,11 @@ class ChangeLog:
     keys: KeySource
     writes: WalWrites
     notes: list[str]
-    backup: ParsedSnapshot | None
-    backup_address: str
-    present: ParsedSnapshot | None
+    earlier: EarlierValues
+    _request: LogRequest
+    _search: BackupSearch
+    backup: ParsedSnapshot | None = None
+    present: ParsedSnapshot | None = None
     _has_asked_members: bool = field(init=False, default=False)
 
     @classmethod
@@ -65,9 +71,9 @@ class ChangeLog:
         present: ParsedSnapshot | None = None,
         since_s: float | None = None,
     ) -> ChangeLog:
-        source = await load_snapshot(request.backup, session) if request.backup else None
-        backup = open_snapshot(source.path, allow_unhashed=True) if source else None
-        address = source.address if source else ""
+        choices = await list_good_backups(request.backup.location, session) if request.backup else None
+        named = await read_backup(request.backup, session) if request.backup and not choices else None
+        address = str(next(iter(choices or ()), request.backup.typed)) if request.backup else ""
         cluster = None if request.wal_directories else await session.cluster(needs=())
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
         inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
@@ -75,7 +81,18 @@ class ChangeLog:
         if writes.log.has_encrypted_values:
             await keys.fetch()
         notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
-        return cls(session, keys, writes, notes, backup, address, present)
+        earlier = EarlierValues(writes.log, (writes.beginning or writes.log).first_revision, dict(writes.earlier))
+        search = BackupSearch(session, request.identity, choices, notes)
+        log = cls(session, keys, writes, notes, earlier, request, search)
+        if present:
+            log._add_present(present)
+        if named:
+            log._add_backup(named)
+        return log
+
+    @property
+    def backup_address(self) -> str:
+        return self._request.backup.typed if self._request.backup else ""
 
     @property
     def reader(self) -> ObjectReader:
@@ -85,31 +102,63 @@ class ChangeLog:
     def snapshots(self) -> list[ParsedSnapshot]:
         return list(filter(None, (self.backup, self.present)))
 
-    async def ask_members(self) -> bool:
-        """Read the members' history once, if there is an inventory. Return whether this call has read it."""
+    async def ask_members(self) -> None:
+        """Read the members' history once, if there is an inventory."""
         if self.present or self._has_asked_members or not self.session.has_inventory:
-            return False
+            return
         self._has_asked_members = True
         try:
-            self.present = await take_present(self.session)
+            self._add_present(await take_present(self.session))
         except OrchestratorError as error:
             self.notes.append(error.message)
-        return self.present is not None
+
+    async def look_for_earlier(self, edits: Iterable[Edit]) -> bool:
+        """Search the members' history, and then the backups, for the values that these edits have replaced.
+
+        Return whether anything was found. The actions must then be found again.
+        """
+        known = (len(self.earlier.proven), dict(self.earlier.unproven))
+        lacking = sorted(filter(self.earlier.lacks_proof, edits), key=lambda edit: edit.revision)
+        if lacking:
+            await self.ask_members()
+        while writes := [edit.write for edit in lacking if edit.write.key not in self.earlier.proven]:
+            if not (backup := await self._search.read_next(writes)):
+                break
+            self._add_backup(backup)
+        return known != (len(self.earlier.proven), self.earlier.unproven)
+
+    async def any_snapshot(self) -> ParsedSnapshot | None:
+        """Return a snapshot for the objects that the WAL does not write, such as old CRDs."""
+        if not self.snapshots and self._request.backup:
+            self._add_backup(await read_backup(self._request.backup, self.session))
+        return self.present or self.backup
+
+    def _add_present(self, present: ParsedSnapshot) -> None:
+        self.present = present
+        self.earlier.add(present, "the members' history")
+
+    def _add_backup(self, backup: Backup) -> None:
+        if are_different_clusters([*self.snapshots, backup.snapshot], self.writes.prefix, self.reader):
+            self.notes.append(f"{backup.origin}, was not used: it is from another cluster")
+            return
+        self.backup = self.backup or backup.snapshot
+        self.earlier.add(backup.snapshot, backup.origin)
 
     async def find_actions(self, wanted: ChangeFilter, first: int) -> ActionFinder:
         log = self.writes.log
-        earlier = {**self.writes.earlier, **earlier_values(log, self.snapshots)}
+        earlier = self.earlier.for_attribution()
         if any(map(encryption_key_name, earlier.values())):
             await self.keys.fetch()
         with interruptible():
             edits = find_edits(log.writes(), self.writes.prefix, self.reader, earlier, first)
-            return ActionFinder(wanted, first).add_all(edits)
+            return ActionFinder(wanted, first).add_all(self.earlier.complete(edits, self.reader))
 
     async def resolve_kinds(self, text: str) -> tuple[str, ...]:
         """Resolve kinds by the CRDs in the WAL and the snapshots. Raises UsageError."""
         seen = {parse_key(self.writes.prefix, write.key).resource for write in self.writes.log.writes()}
         if not all(find_resource(word, {*seen, *BUILT_IN_RESOURCES}) for word in text.split(",")):
             await self.ask_members()
+            await self.any_snapshot()
         try:
             return resolve_kinds(text, seen, self._definitions)
         except UnknownKindError as error:

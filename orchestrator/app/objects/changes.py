@@ -11,6 +11,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.replay.actions import HELM_WAIT_S, Action, ActionFinder, listed_edits
 from orchestrator.core.replay.changes import ChangeFilter, list_changes
+from orchestrator.core.replay.earlier import describe_unproven
 from orchestrator.core.replay.edits import Edit
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.core.report.actions import ActionFormat
@@ -18,9 +19,6 @@ from orchestrator.core.report.changes import ChangesResult, changes_document
 from orchestrator.core.text import format_utc
 from orchestrator.errors import NextStep, RefusedError
 from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES
-
-_HISTORY_S = 900.0
-"""The members keep earlier values for 5 to 10 minutes. For an older write, a snapshot of them is not worth taking."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,15 +53,16 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
         wanted = replace(wanted, resources=await log.resolve_kinds(request.kinds))
     first = _first_revision(log, wanted.since_s)
     found = await log.find_actions(wanted, first)
-    if _may_be_in_history(_listed(found, wanted), log) and await log.ask_members():
+    if await log.look_for_earlier(_with_consequences(_listed(found, wanted))):
         found = await log.find_actions(wanted, first)
     listed = _listed(found, wanted)
+    log.notes += describe_unproven(log.earlier.unproven_origins(_with_consequences(listed)))
     if any(edit.lacks_old for _, edits in listed for edit in edits):
-        advice = "an older backup may have them" if log.backup else "--snapshot BACKUP may have them"
+        advice = "another backup may have them" if log.backup else "--snapshot BACKUP may have them"
         log.notes.append(f"some earlier values are older than the WAL and the members' history; {advice}")
 
     def render(undo: NextStep) -> str:
-        options = {"snapshot": log.backup_address, **undo.options}  # by then, `latest` may be newer
+        options = {"snapshot": log.backup_address, **undo.options}
         return session.render(undo.with_options(**options))
 
     is_brief = not (request.as_json or request.shows_diffs)
@@ -98,7 +97,5 @@ def _listed(found: ActionFinder, wanted: ChangeFilter) -> list[tuple[Action, lis
     return [(action, edits) for action in found.actions if (edits := listed_edits(action, wanted))]
 
 
-def _may_be_in_history(listed: list[tuple[Action, list[Edit]]], log: ChangeLog) -> bool:
-    end_s = log.writes.log.clock.time_at(log.writes.log.last_revision)
-    times_s = [edit.write.time_s for _, edits in listed for edit in edits if edit.lacks_old]
-    return any(time_s is None or end_s is None or time_s >= end_s - _HISTORY_S for time_s in times_s)
+def _with_consequences(listed: list[tuple[Action, list[Edit]]]) -> list[Edit]:
+    return [edit for action, edits in listed for edit in (*edits, *action.consequences)]

@@ -23,7 +23,7 @@ from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_err
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
-from orchestrator.app.objects.undo_source import UndoRequest, load_undo
+from orchestrator.app.objects.undo_source import UndoRequest, check_unproven, load_undo
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
 from orchestrator.app.session.confirm import confirm_name
 from orchestrator.app.session.encryption_keys import KeySource
@@ -116,19 +116,23 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
 async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi]:
     keys, selection = await KeySource.open(request.encryption_config, session), request.selection
     created: tuple[ObjectKey, ...] = ()
+    unproven: dict[ObjectKey, str] = {}
     match request.source:
         case SnapshotRequest():
             snapshot = await load_snapshot(request.source, session, keys)
         case HistoryRequest():
             snapshot = await reconstruct_objects(request.source, keys, session)
         case UndoRequest():
-            snapshot, undo = await load_undo(request.source, selection.resources, selection.namespaces, keys, session)
+            snapshot, undo, unproven = await load_undo(
+                request.source, selection.resources, selection.namespaces, keys, session
+            )
             selection, created = replace(selection, undo=undo.targets), undo.created
     api, name = await _connect_api(request, session)
     show_replay(snapshot, session)
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
     plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
+    check_unproven(unproven, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
     kubectl_options = ("--kubeconfig", str(request.kubeconfig)) if request.kubeconfig else ()
     result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, created, kubectl_options)

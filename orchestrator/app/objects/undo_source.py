@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest, take_present
@@ -10,11 +10,17 @@ from orchestrator.app.replay.without_backup import write_objects
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
+from orchestrator.core.objects.recovery import RecoveryAction, RecoveryPlan
+from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
+from orchestrator.core.replay.earlier import UNPROVEN_OVERRIDE, describe_unproven
+from orchestrator.core.replay.edits import Edit
 from orchestrator.core.replay.reconstruction import Past, Value, logged_values, values_at
 from orchestrator.core.replay.undo import RevisionRange, Undo, plan_undo
-from orchestrator.errors import UsageError
+from orchestrator.errors import RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
+
+_SKIPPED = (RecoveryAction.RECREATED_BY_CONTROLLER, RecoveryAction.FINISHED, RecoveryAction.EXCLUDED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,12 +30,14 @@ class UndoRequest(LogRequest):
 
 async def load_undo(
     request: UndoRequest, names: Sequence[str], namespaces: Sequence[str], keys: KeySource, session: Session
-) -> tuple[ReadableSnapshot, Undo]:
-    """Return the objects of an action, narrowed to those names and namespaces, and a snapshot from before it."""
+) -> tuple[ReadableSnapshot, Undo, dict[ObjectKey, str]]:
+    """Return a snapshot from before an action, its objects of those names, and the origins of unproven values."""
     # Take the snapshot first: the next compaction may discard the values.
     present = await take_present(session) if session.has_inventory or not request.wal_directories else None
     log, revisions = await ChangeLog.read(request, "", keys, session, present), request.revisions
     found = await log.find_actions(ChangeFilter(), revisions.first)
+    if await log.look_for_earlier(_edits_in(found, revisions)):
+        found = await log.find_actions(ChangeFilter(), revisions.first)
     undo = plan_undo(found, revisions, log.writes.log, log.reader)
     filters = [
         ChangeFilter(await log.resolve_kinds(kinds) if kinds else (), name, namespace)
@@ -43,14 +51,37 @@ async def load_undo(
     # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
     decrypt, revision = keys.known.try_decrypt, revisions.first - 1
     values: dict[bytes, Value]
-    if base := log.present or log.backup:
+    if base := await log.any_snapshot():
         values = values_at(Past(base, log.writes.log, log.writes.prefix, decrypt), revision)
     else:
         values = {key: value for key, value in logged_values(log.writes.log, revision, decrypt).items() if value}
     for note in log.notes:
         session.warn(note)
     description = f"the state before revisions {revisions}"
-    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo
+    unproven = log.earlier.unproven_origins(_edits_in(found, revisions))
+    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo, unproven
+
+
+def check_unproven(
+    origins: Mapping[ObjectKey, str], plan: RecoveryPlan, overrides: Sequence[str], session: Session, *, dry_run: bool
+) -> None:
+    """Raise RefusedError if the plan relies on unproven values that the operator has not accepted."""
+    used = [item.key for item in plan.items if item.key in origins and item.action not in _SKIPPED]
+    doubts = describe_unproven({key: origins[key] for key in used})
+    if doubts and not dry_run and UNPROVEN_OVERRIDE not in overrides:
+        message = f"{'; '.join(doubts)}. Review the plan with --dry-run, or accept the value"
+        raise RefusedError(message, suggest_retry(override=(*overrides, UNPROVEN_OVERRIDE)))
+    for doubt in doubts:
+        session.warn(doubt)
+
+
+def _edits_in(found: ActionFinder, revisions: RevisionRange) -> list[Edit]:
+    """Return the edits in the range, and their consequences."""
+    edits: list[Edit] = []
+    for action in found.actions:
+        if own := [edit for edit in action.edits if revisions.first <= edit.revision <= revisions.last]:
+            edits += (*own, *action.consequences)
+    return edits
 
 
 def _is_selected(key: ObjectKey, filters: Sequence[ChangeFilter]) -> bool:

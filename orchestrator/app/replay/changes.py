@@ -12,10 +12,11 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.archives import find_archives
 from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
+from orchestrator.core.replay.earlier import first_replacements
 from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import WalSource
-from orchestrator.core.replay.window import replaced_revisions, segments_in_order
+from orchestrator.core.replay.window import segments_in_order
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.wal import WalError
@@ -98,7 +99,8 @@ async def _infer_recent(
         log = inference.finish()
         if sequence.stop_reason or log.clock.was_set_back or (log.clock.first_time_s or math.inf) > since_s:
             return None
-        earlier = await search.earlier_values(replaced_revisions(log), index + 1)
+        replaced = {write.key: write.expected for write in first_replacements(log)}
+        earlier = await search.earlier_values(replaced, index + 1)
         used, beginning = tuple(dict.fromkeys(map(str, sequence.used))), await search.head(0)
         if beginning.first_revision and beginning.clock.first_time_s:
             return WalWrites(log, keys.prefix(), used, "", sequence.end_note, "; ".join(notes), beginning, earlier)

@@ -127,6 +127,23 @@ async def locate_snapshot(
     return requested
 
 
+async def list_good_backups(
+    requested: Location | NewestInDirectory | LatestScheduled, session: Session
+) -> dict[Location, StoredBackup]:
+    """Return the cluster's backups among which `latest` or `DIR/` chooses; none if the request means one file."""
+    listings: dict[Location, Sequence[StoredBackup]] = {}
+    match _resolve_local(requested, session):
+        case LatestScheduled():
+            listings.update((await list_scheduled_backups(await session.cluster(needs=()))).items())
+        case NewestInDirectory(directory):
+            cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
+            name = session.inventory.cluster if session.has_inventory or cluster else ""
+            listings[directory] = await list_backups_at(directory, cluster, name)
+    good = {place.child(one.file): one for place, backups in listings.items() for one in backups if one.good}
+    names = {backup.metadata.cluster for backup in good.values() if backup.metadata}
+    return good if len(names) == 1 else {}
+
+
 def _resolve_local(
     requested: Location | NewestInDirectory | LatestScheduled, session: Session
 ) -> Location | NewestInDirectory | LatestScheduled:

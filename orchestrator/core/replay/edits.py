@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Any
@@ -10,10 +10,7 @@ from typing import Any
 from orchestrator.core.objects.authors import CONTROL_PLANE_MANAGERS, Author, find_author, managers_of
 from orchestrator.core.objects.differences import without_bookkeeping
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
-from orchestrator.core.replay.inference import InferredLog, LoggedWrite
-from orchestrator.core.replay.reconstruction import history_entries
-from orchestrator.etcd.history import KeyVersion, decode_version
-from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
@@ -81,26 +78,6 @@ class Edit:
     @property
     def lacks_old(self) -> bool:
         return self.old is None and self.verb is not ChangeVerb.CREATED
-
-
-def earlier_values(log: InferredLog, snapshots: Sequence[ParsedSnapshot]) -> dict[bytes, bytes]:
-    """Return the value that each key had before its first write in the WAL, if one of the snapshots has it."""
-    first_writes: dict[bytes, tuple[int, int]] = {}
-    for write in log.writes() if snapshots else ():
-        first_writes.setdefault(write.key, (0, 0) if write.is_creation else (write.revision, write.expected))
-    values = {}
-    for snapshot in snapshots:
-        before: dict[bytes, KeyVersion] = {}
-        for key, entry in history_entries(snapshot):
-            if key in first_writes and (version := decode_version(entry)).mod_revision < first_writes[key][0]:
-                before[key] = version
-        # Kubernetes' requests name the revision that they replace. For others, no write may fall between the two.
-        reaches_wal = snapshot.facts.revision >= log.first_revision - 1
-        for key, version in before.items():
-            expected = first_writes[key][1]
-            if version.value and (version.mod_revision == expected if expected else reaches_wal):
-                values[key] = version.value
-    return values
 
 
 def find_edits(

@@ -80,6 +80,11 @@ def history_entries(snapshot: ParsedSnapshot) -> Iterator[tuple[bytes, memoryvie
         yield keyspace.user_key(split_entry(keys.buffer[start:end])[1]), keys.buffer[start:end]
 
 
+def snapshot_time_s(snapshot: ParsedSnapshot) -> float | None:
+    """Return when a snapshot was taken, according to its Leases."""
+    return _clock(snapshot, 0).last_claimed_time_s
+
+
 def _clock(snapshot: ParsedSnapshot, compacted: int) -> RevisionClock:
     clock = RevisionClock()
     for lease in (decode_version(entry) for key, entry in history_entries(snapshot) if CLOCK_KEYS in key):

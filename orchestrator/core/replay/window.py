@@ -69,12 +69,3 @@ def _first_put(entry: RaftEntry) -> Put | None:
         return None
     operation = request.success[0] if isinstance(request, Txn) and request.success else request
     return operation if isinstance(operation, Put) else None
-
-
-def replaced_revisions(log: InferredLog) -> dict[bytes, int]:
-    """Return each key that existed before its first write in the log, with its revision then; 0 if that is unknown."""
-    first: dict[bytes, int | None] = {}
-    for write in log.writes():
-        if not write.is_doubtful:
-            first.setdefault(write.key, None if write.is_creation else write.expected)
-    return {key: revision for key, revision in first.items() if revision is not None}

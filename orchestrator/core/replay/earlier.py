@@ -1,0 +1,142 @@
+"""Find the values that objects had before their first write in the WAL, in backups and in the members' history.
+
+A request names the revision that it replaces, so a snapshot's value of that revision is *proven* to be the last one.
+If the snapshot is older than that revision, the object was written in between, though often only its status.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.objects.resource_names import kubectl_name
+from orchestrator.core.replay.edits import Edit, ObjectReader
+from orchestrator.core.replay.inference import InferredLog, LoggedWrite
+from orchestrator.core.replay.reconstruction import history_entries
+from orchestrator.core.text import truncate_list
+from orchestrator.etcd.history import KeyVersion, decode_version
+from orchestrator.etcd.snapshot import ParsedSnapshot
+from orchestrator.kubernetes.registry import ObjectKey
+
+UNPROVEN_OVERRIDE = "unproven-value"
+_HISTORY_S = 900.0
+"""A backup has the values that were replaced in the 5 to 10 minutes before it."""
+
+
+class UnprovenValue(NamedTuple):
+    """``origin`` names the backup and its date. ``write`` is the first one of the key in the WAL."""
+
+    version: KeyVersion
+    origin: str
+    write: LoggedWrite
+
+
+@dataclass(slots=True)
+class EarlierValues:
+    """The values by etcd key. ``wal_start`` is the revision from which on the WAL has every write."""
+
+    log: InferredLog
+    wal_start: int
+    proven: dict[bytes, bytes] = field(default_factory=dict)
+    unproven: dict[bytes, UnprovenValue] = field(default_factory=dict)
+
+    def add(self, snapshot: ParsedSnapshot, origin: str) -> None:
+        writes = {write.key: write for write in first_replacements(self.log) if write.key not in self.proven}
+        versions: dict[bytes, KeyVersion] = {}
+        for key, entry in history_entries(snapshot) if writes else ():
+            if write := writes.get(key):
+                version = decode_version(entry)
+                if version.mod_revision <= (write.expected or write.revision - 1):
+                    versions[key] = version
+        reaches_wal = snapshot.facts.revision >= self.wal_start - 1
+        for key, version in versions.items():
+            if not version.value:
+                continue
+            expected = writes[key].expected
+            if version.mod_revision == expected if expected else reaches_wal:
+                self.proven[key] = version.value
+                self.unproven.pop(key, None)
+            elif key not in self.unproven or self.unproven[key].version.mod_revision < version.mod_revision:
+                self.unproven[key] = UnprovenValue(version, origin, writes[key])
+
+    def for_attribution(self) -> dict[bytes, bytes]:
+        """Return the values that can tell who made a write, and what its object belonged to.
+
+        Compared with an outdated value, a status update would look like the edits that were made in between.
+        """
+        deleted = {key: value.version.value for key, value in self.unproven.items() if value.write.value is None}
+        return deleted | self.proven
+
+    def complete(self, edits: Iterable[Edit], reader: ObjectReader) -> Iterator[Edit]:
+        """Give attributed updates their unproven values, unless those are of an earlier object with the same name."""
+        for edit in edits:
+            if edit.old is None and edit.is_substantial and (unproven := self.unproven.get(edit.write.key)):
+                value = unproven.version.value
+                if edit.lacks_old and _uid(value, edit.write.key, reader) == edit.uid:
+                    edit.old = value
+            yield edit
+
+    def lacks_proof(self, edit: Edit) -> bool:
+        return edit.write.key not in self.proven and (edit.lacks_old or self._has_unproven(edit))
+
+    def unproven_origins(self, edits: Iterable[Edit]) -> dict[ObjectKey, str]:
+        return {edit.key: self.unproven[edit.write.key].origin for edit in edits if self._has_unproven(edit)}
+
+    def _has_unproven(self, edit: Edit) -> bool:
+        value = self.unproven.get(edit.write.key)
+        return value is not None and value.write.revision == edit.revision and value.version.value is edit.old
+
+
+def first_replacements(log: InferredLog) -> Iterator[LoggedWrite]:
+    """Yield the first write of each key that existed before it."""
+    seen: set[bytes] = set()
+    for write in log.writes():
+        if not write.is_doubtful and write.key not in seen:
+            seen.add(write.key)
+            if not write.is_creation:
+                yield write
+
+
+def describe_unproven(origins: Mapping[ObjectKey, str]) -> list[str]:
+    """Return one sentence for each backup."""
+    names: dict[str, list[str]] = {}
+    for key, origin in origins.items():
+        names.setdefault(origin, []).append(kubectl_name(key))
+    return [
+        f"the earlier value of {', '.join(truncate_list(objects))} may be outdated: it is from {origin}, and the WAL "
+        "lacks a later write, which may have changed only the status"
+        for origin, objects in names.items()
+    ]
+
+
+def backups_for(write: LoggedWrite, backups: Iterable[StoredBackup], read: Mapping[str, int]) -> list[StoredBackup]:
+    """Return the last backup before a write, and the next one if its history may still have the replaced value.
+
+    ``read`` has the revisions of the backups that were read, by name. A scheduled backup's metadata has only a time.
+    """
+    written_s = write.time_s or math.inf
+    before: list[StoredBackup] = []
+    after: list[StoredBackup] = []
+    for backup in sorted(backups, key=lambda backup: backup.taken_at_s):
+        metadata = backup.metadata
+        revision = metadata.snapshot.revision if isinstance(metadata, BackupMetadata) else read.get(backup.name)
+        if revision < write.revision if revision else backup.taken_at_s <= written_s:
+            before.append(backup)
+        elif abs(backup.taken_at_s - written_s) <= _HISTORY_S:
+            after.append(backup)
+    return before[-1:] + after[:1]
+
+
+def are_different_clusters(snapshots: Iterable[ParsedSnapshot], prefix: bytes, reader: ObjectReader) -> bool:
+    wanted = prefix + b"namespaces/kube-system"
+    entries = (next((entry for key, entry in history_entries(one) if key == wanted), None) for one in snapshots)
+    uids = {_uid(decode_version(entry).value, wanted, reader) for entry in entries if entry}
+    return len(uids - {""}) > 1
+
+
+def _uid(value: bytes, key: bytes, reader: ObjectReader) -> str:
+    decoded = reader.read(value, key, only_metadata=True)
+    return str(decoded["metadata"].get("uid") or "") if decoded else ""
