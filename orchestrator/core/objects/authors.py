@@ -1,27 +1,27 @@
 """Tell who made a write, from the `managedFields` in which the API server records the owner of each field.
 
-A writer becomes the owner of every value that it changes. So a deletion has no author, and neither has a write that
+A writer becomes the owner of every value that it changes. So a deletion has no author, and neither has a patch that
 only removes fields. Source: Kubernetes documentation, "Server-Side Apply", "Field management".
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
 
 Json = Any
 
-CONTROL_PLANE_MANAGERS = frozenset(
-    (
-        "api-priority-and-fairness-config-producer-v1",
-        "kube-apiserver",
-        "kube-controller-manager",
-        "kube-scheduler",
-        "kubelet",
-    )
+_CONTROL_PLANE_MANAGER = re.compile(
+    r"kube-(apiserver|controller-manager|scheduler)|kubelet|(.*-)?cloud-controller-manager"
+    r"|api-priority-and-fairness-.*|(clusterrole-aggregation|storage-version-migrator)-controller"
 )
+"""A controller writes under its program's name, unless it sets `FieldManager`. The others that do write only a status.
+
+A suffix is no sign: `argocd-controller` applies what people wrote. Source: pkg/ in kubernetes/kubernetes 1.34.
+"""
 _CLOCK_SLACK_S = 2.0
 """A manager's time is cut to whole seconds, and comes from another master's clock."""
 
@@ -34,6 +34,10 @@ class Author(NamedTuple):
     wrote_status: bool = False
 
 
+def is_control_plane(manager: str) -> bool:
+    return _CONTROL_PLANE_MANAGER.fullmatch(manager) is not None
+
+
 def find_author(
     old: Mapping[str, Json] | None, new: Mapping[str, Json], between_s: tuple[float | None, float | None]
 ) -> Author:
@@ -41,51 +45,83 @@ def find_author(
 
     The write happened within ``between_s``. Without the old value, only a manager with such a time is believed.
     """
-    entries = [entry for entry in _list(new["metadata"].get("managedFields")) if isinstance(entry, Mapping)]
+    entries = _entries(new)
     if old is None:
-        times_s = [_time_within(entry, between_s) for entry in entries]
+        times_s = [time_within(entry.get("time"), between_s) for entry in entries]
         newest_s = max(filter(None, times_s), default=None)
         entries = [entry for entry, time_s in zip(entries, times_s, strict=True) if newest_s and time_s == newest_s]
     elif old:
-        entries = [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new)]
+        entries = _writers(old, new, between_s)
     names = {str(entry.get("manager") or "") for entry in entries}
     if len(names) != 1:
         return Author()
     wrote_status = all(entry.get("subresource") == "status" for entry in entries)
-    return Author(names.pop(), _time_within(entries[0], between_s), wrote_status)
+    return Author(names.pop(), time_within(entries[0].get("time"), between_s), wrote_status)
+
+
+def _writers(
+    old: Mapping[str, Json], new: Mapping[str, Json], between_s: tuple[float | None, float | None]
+) -> list[Json]:
+    """Return the entries of `managedFields` that may have made an update, by the best evidence that there is."""
+    entries = _entries(new)
+    owners = [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new)]
+    if len(owners) == 1:
+        return owners
+    old_entries = _entries(old)
+    old_stamps = [(entry.get("manager"), entry.get("time")) for entry in old_entries]
+    restamped = [entry for entry in owners or entries if (entry.get("manager"), entry.get("time")) not in old_stamps]
+    if restamped or owners:
+        return restamped or owners
+    removes_fields = any(_owns_a_change(entry.get("fieldsV1"), new, old) for entry in old_entries)
+    if removes_fields:  # a second apply within a second keeps the time of the first
+        appliers = [entry for entry in entries if entry.get("operation") == "Apply" and entry not in old_entries]
+        return [entry for entry in appliers if time_within(entry.get("time"), between_s)]
+    return [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new, has_atomic_maps=True)]
 
 
 def managers_of(value: Mapping[str, Json]) -> set[str]:
-    entries = _list(value["metadata"].get("managedFields"))
-    return {str(entry.get("manager")) for entry in entries if isinstance(entry, Mapping)}
+    return {str(entry.get("manager")) for entry in _entries(value)}
 
 
-def _time_within(entry: Mapping[str, Json], between_s: tuple[float | None, float | None]) -> float | None:
+def _entries(value: Mapping[str, Json]) -> list[Json]:
+    return [entry for entry in _list(value["metadata"].get("managedFields")) if isinstance(entry, Mapping)]
+
+
+def time_within(timestamp: Json, between_s: tuple[float | None, float | None]) -> float | None:
+    """Return the API server's timestamp in seconds, if it can be that of a write between these times."""
     earliest_s, latest_s = between_s
     try:
-        time_s = datetime.fromisoformat(entry["time"]).timestamp()
-    except (KeyError, TypeError, ValueError, OverflowError):
+        time_s = datetime.fromisoformat(timestamp).timestamp()
+    except (TypeError, ValueError, OverflowError):
         return None
     if earliest_s is None or time_s < earliest_s - _CLOCK_SLACK_S:
         return None
     return time_s if latest_s is None or time_s <= latest_s + _CLOCK_SLACK_S else None
 
 
-def _owns_a_change(fields: Json, old: Json, new: Json) -> bool:
-    """Return whether a FieldsV1 set includes a value that is new or different."""
+def _owns_a_change(fields: Json, old: Json, new: Json, *, has_atomic_maps: bool = False) -> bool:
+    """Return whether a FieldsV1 set includes a value that is new or different.
+
+    A map that is owned as a whole, such as a Service's selector, looks the same in the set as an empty struct.
+    """
     if old == new or new is None or not isinstance(fields, Mapping):
         return False
     members = {name: child for name, child in fields.items() if name != "."}
     if not members:  # the owner of an empty struct does not own what others put into it
-        return old is None or not isinstance(new, Mapping)
-    return any(_owns_a_change(child, _member(old, name), _member(new, name)) for name, child in members.items())
+        return has_atomic_maps or old is None or not isinstance(new, Mapping)
+    return any(
+        _owns_a_change(child, _member(old, name), _member(new, name), has_atomic_maps=has_atomic_maps)
+        for name, child in members.items()
+    )
 
 
 def _member(value: Json, name: str) -> Json:
     """Return what a FieldsV1 name stands for: `f:` a field, `k:` a list's item by its keys, `v:` a set's item."""
     kind, _, text = name.partition(":")
     if kind == "f":
-        return value.get(text) if isinstance(value, Mapping) else None
+        if not isinstance(value, Mapping):
+            return None
+        return value.get("data" if text == "stringData" and value.get("kind") == "Secret" else text)
     try:
         wanted = json.loads(text)
     except ValueError:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from orchestrator.core.objects.helm import VERB_BY_STATUS, parse_record
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeFilter, ChangeVerb
 from orchestrator.core.replay.edits import Edit
 from orchestrator.kubernetes.registry import ObjectKey
 
 _DELETIONS = "(deletions)"
+_HELM = "helm"
 _PAUSE_S = 1.0
 """A burst ends if its author has certainly written nothing for longer than this."""
 _PAUSE_REVISIONS = 20
@@ -30,6 +32,7 @@ class Action:
         consequences: The deletions of what was in a deleted namespace, of a deleted kind, or owned by a deleted object.
         named_followers: The controllers' writes of the kinds that the operator has named.
         followed: The number of all writes by controllers, including those two.
+        helm_record: For a Helm command, its first write of the release's record.
     """
 
     edits: list[Edit] = field(default_factory=list)
@@ -37,16 +40,48 @@ class Action:
     named_followers: list[Edit] = field(default_factory=list)
     followed: int = 0
     keys: set[ObjectKey] = field(default_factory=set)
+    helm_record: Edit | None = None
 
     @property
     def author(self) -> str:
-        return self.edits[0].author.name if self.edits else ""
+        return next((edit.author.name for edit in self.edits if edit.author.name), "")
 
     @property
     def span(self) -> tuple[Edit, Edit]:
         """The first and the last write, not counting those that followed."""
         edits = self.edits or self.named_followers
         return edits[0], edits[-1]
+
+
+@dataclass(slots=True)
+class _HelmCommand:
+    """The last Helm command of a release. ``status`` is the latest one of ``record``; empty once that is deleted."""
+
+    action: Action
+    record: Edit
+    status: str
+
+    def includes(self, edit: Edit) -> bool:
+        """Return whether the command made a write that is by Helm or has no author."""
+        is_at_work = self.status in VERB_BY_STATUS
+        if not _is_within(self.action, edit, HELM_WAIT_S if is_at_work else _PAUSE_S):
+            return False
+        if self.status == "deployed":
+            is_superseding = edit.verb is ChangeVerb.UPDATED and edit.release_status == "superseded"
+            return is_superseding and edit.release == self.record.release
+        if edit.release:
+            return edit.release == self.record.release
+        return is_at_work and (_is_in_chart(edit, self.record) or self._probably_includes(edit))
+
+    def _probably_includes(self, edit: Edit) -> bool:
+        if edit.key.namespace not in ("", self.record.key.namespace):
+            return False
+        if edit.is_hook or edit.author.name:
+            return True
+        if edit.uid or not edit.verb.is_deletion:
+            return False
+        # The deleted value is unknown. An upgrade deletes what its chart lacks, right after its other writes.
+        return not self.record.chart if self.status == "uninstalling" else _is_within(self.action, edit, _PAUSE_S)
 
 
 @dataclass(slots=True)
@@ -67,9 +102,11 @@ class ActionFinder:
     last_edits: dict[ObjectKey, Edit] = field(default_factory=dict)
     last_values: dict[ObjectKey, bytes | None] = field(default_factory=dict)
     _by_author: dict[str, Action] = field(default_factory=dict)
-    _by_release: dict[tuple[str, str], tuple[Action, float]] = field(default_factory=dict)  # with the longest pause
+    _by_release: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
+    _at_work: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
+    _by_deleted_key: dict[ObjectKey, Action] = field(default_factory=dict)
     _by_uid: dict[str, Action] = field(default_factory=dict)
-    _deleted_uids: dict[str, Action] = field(default_factory=dict)
+    _deleted_uids: dict[str, Action | None] = field(default_factory=dict)
     _deleting: dict[ObjectKey, Action] = field(default_factory=dict)
 
     def add_all(self, edits: Iterable[Edit]) -> ActionFinder:
@@ -87,14 +124,17 @@ class ActionFinder:
             self._follow(action, edit)
             if edit.key.resource not in ROUTINE_RESOURCES:
                 action.consequences.append(edit)
+        elif begins_deletion and edit.deletes_lasting_dependent and self._deleted_uids.keys().isdisjoint(edit.owners):
+            edit.is_by_controller = False  # its owners live, so this is not the garbage collector
+            action = self._join_burst(edit)
         elif edit.is_by_controller:
             self._follow(self._cause_of_write(edit), edit)
         else:
             action = self._join_burst(edit)
         if action and begins_deletion:
             self._deleting[edit.key] = action
-            if edit.uid:
-                self._deleted_uids[edit.uid] = action
+        if edit.uid and begins_deletion:
+            self._deleted_uids[edit.uid] = action
         if edit.verb is ChangeVerb.DELETED:
             self._deleting.pop(edit.key, None)
 
@@ -129,57 +169,119 @@ class ActionFinder:
             action.named_followers.append(edit)
 
     def _join_burst(self, edit: Edit) -> Action:
-        action = self._release_action(edit) or self._author_action(edit)
+        action = self._helm_action(edit) or self._replacing_action(edit) or self._author_action(edit)
         if action is None:
-            if _is_typed(edit.author.name):  # commands run one after the other, and deletions have no exact time
-                self._by_author = {
-                    name: burst
-                    for name, burst in self._by_author.items()
-                    if name not in ("", _DELETIONS) and not _is_typed(name)
-                }
-            action = self._by_author[_burst_name(edit)] = Action()
-            if edit.revision >= self.first:
-                self.actions.append(action)
+            action = self._begin_action(edit)
+            self._by_author[_burst_name(edit)] = action
         action.edits.append(edit)
         action.keys.add(edit.key)
         self.last_edits[edit.key] = edit
         if edit.uid:
             self._by_uid[edit.uid] = action
-        if edit.release and edit.release_status:
-            goes_on = not edit.verb.is_deletion and edit.release_status not in ("deployed", "failed", "uninstalled")
-            self._by_release[edit.release] = action, HELM_WAIT_S if goes_on else _PAUSE_S
+        if edit.verb.is_deletion:
+            self._by_deleted_key[edit.key] = action
         return action
 
-    def _release_action(self, edit: Edit) -> Action | None:
-        """Return the Helm command that is at work on the object's release. This also attributes its deletions."""
-        if edit.release not in self._by_release or _begins_helm_command(edit):
+    def _begin_action(self, edit: Edit) -> Action:
+        self._by_author = {name: burst for name, burst in self._by_author.items() if not _ends(edit, name, burst)}
+        action = Action()
+        if edit.revision >= self.first:
+            self.actions.append(action)
+        return action
+
+    def _helm_action(self, edit: Edit) -> Action | None:
+        """Return the Helm command that made the write. This also attributes its deletions."""
+        if not edit.release:
+            commands = [one for one in self._at_work.values() if _is_same_tool(edit, one.record) and one.includes(edit)]
+            naming = [one for one in commands if _is_in_chart(edit, one.record)]
+            return (naming or commands)[-1].action if commands else None
+        command = self._by_release.get(edit.release)
+        if command and not (_is_same_tool(edit, command.record) and command.includes(edit)):
+            command = None
+        if _begins_helm_command(edit, command):
+            action = self._take_preparation(edit) or self._begin_action(edit)
+            action.helm_record = edit
+            command = _HelmCommand(action, edit, edit.release_status)
+            self._by_release[edit.release] = self._at_work[edit.release] = command
+        elif command and edit.key == command.record.key:
+            command.status = "" if edit.verb.is_deletion else edit.release_status
+            if command.status not in VERB_BY_STATUS:
+                self._at_work.pop(edit.release, None)
+        return command.action if command else None
+
+    def _take_preparation(self, record: Edit) -> Action | None:
+        """Return the burst with which a Helm command began, before it wrote its record."""
+        for name in (_DELETIONS, _HELM):
+            burst = self._current_burst(name, record)
+            if burst and all(_prepares(edit, record) for edit in burst.edits):
+                return self._by_author.pop(name)
+        return None
+
+    def _replacing_action(self, edit: Edit) -> Action | None:
+        """`kubectl replace --force` deletes its objects, waits until they are gone, and creates them again."""
+        deletion = self._by_deleted_key.pop(edit.key, None)
+        if deletion is None or edit.author.name != "kubectl-replace" or deletion.helm_record:
             return None
-        action, pause_s = self._by_release[edit.release]
-        is_same_tool = edit.author.name.lower() in ("", action.author.lower())  # Helm 4 writes its records as "Helm"
-        return action if is_same_tool and _is_within(action, edit, pause_s) else None
+        if deletion.edits[0].revision < self.first or not _is_within(deletion, edit, _FOLLOW_S):
+            return None
+        self._by_author.pop(_DELETIONS, None)
+        self._by_author[edit.author.name] = deletion
+        return deletion
 
     def _author_action(self, edit: Edit) -> Action | None:
         """Return the author's current burst. Writes without an author, such as deletions, form bursts of their own."""
-        action = self._by_author.get(_burst_name(edit))
-        if action is None or action.edits[0].revision < self.first or _begins_helm_command(edit):
-            return None
+        action = self._current_burst(_burst_name(edit), edit)
         # One kubectl command writes each object once, so a second write is another command.
-        is_repeated = edit.key in action.keys and (not edit.author.name or edit.author.name.startswith("kubectl"))
-        return action if not is_repeated and _is_within(action, edit, _PAUSE_S) else None
+        writes_once = not edit.author.name or edit.author.name.startswith("kubectl")
+        return None if action and writes_once and edit.key in action.keys else action
+
+    def _current_burst(self, name: str, edit: Edit) -> Action | None:
+        burst = self._by_author.get(name)
+        return burst if burst and burst.edits[0].revision >= self.first and _is_within(burst, edit, _PAUSE_S) else None
 
 
 def _burst_name(edit: Edit) -> str:
-    return _DELETIONS if edit.verb.is_deletion else edit.author.name
+    return _DELETIONS if edit.verb.is_deletion else edit.author.name.lower()
 
 
 def _is_typed(author: str) -> bool:
-    return author.startswith("kubectl") or author.lower() == "helm"
+    return author.startswith("kubectl") or author.lower() == _HELM
 
 
-def _begins_helm_command(edit: Edit) -> bool:
-    if edit.verb is ChangeVerb.CREATED:
-        return edit.release_status.startswith("pending-")
-    return edit.verb is ChangeVerb.UPDATED and edit.release_status == "uninstalling"
+def _ends(edit: Edit, name: str, burst: Action) -> bool:
+    """Return whether the action that the edit begins ends a burst. A person's commands run one after the other."""
+    if name not in ("", _DELETIONS) and not _is_typed(name):
+        return False
+    if edit.author.name:
+        return _is_typed(edit.author.name)
+    may_be_controller = bool(edit.owners) or edit.lacks_old
+    return not may_be_controller and edit.key.namespace == burst.edits[-1].key.namespace
+
+
+def _is_same_tool(edit: Edit, record: Edit) -> bool:
+    """Helm 4 writes its records as `Helm`, and a program that embeds Helm writes under its own name."""
+    return edit.author.name.lower() in ("", _HELM, record.author.name.lower())
+
+
+def _begins_helm_command(edit: Edit, current: _HelmCommand | None) -> bool:
+    if edit.verb.is_deletion or edit.release_status not in VERB_BY_STATUS:
+        return False
+    # Helm writes the record again before each hook.
+    return current is None or (current.record.key, current.status) != (edit.key, edit.release_status)
+
+
+def _prepares(edit: Edit, record: Edit) -> bool:
+    """Helm first creates CRDs and the namespace, prunes the release's history, or deletes a hook's last run."""
+    if not edit.verb.is_deletion:
+        return edit.key.resource in (NAMESPACES, CRDS)
+    if record.release_status == "uninstalling":
+        return not edit.release and (edit.is_hook or _is_in_chart(edit, record))
+    is_own_record = edit.release == record.release and parse_record(edit.key) is not None
+    return is_own_record and record.release_status != "pending-install"
+
+
+def _is_in_chart(edit: Edit, record: Edit) -> bool:
+    return any(member.matches(edit.key) for member in record.chart)
 
 
 def _is_within(action: Action, edit: Edit, seconds: float) -> bool:

@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Any
 
-from orchestrator.core.objects.authors import CONTROL_PLANE_MANAGERS, Author, find_author, managers_of
+from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
 from orchestrator.core.objects.differences import without_bookkeeping
+from orchestrator.core.objects.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, parse_record
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
 from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
@@ -26,6 +27,10 @@ _MAINTAINED_BY_CONTROLLERS = frozenset(
     )
 )
 """Resources whose objects a controller creates and deletes, unless their field managers show otherwise."""
+_DISPOSABLE = _MAINTAINED_BY_CONTROLLERS | ROUTINE_RESOURCES | {"jobs", "pods", "resourceclaims"}
+"""Resources whose objects their owner deletes in the normal course of things."""
+_AUTOMATIC_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
+_MANUAL_TAINT = "node.kubernetes.io/out-of-service"
 _AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged"
 
 
@@ -57,6 +62,8 @@ class Edit:
         owners: The UIDs of the object's owners.
         release: The namespace and the name of the Helm release that the object belongs to.
         release_status: If the object is Helm's record of that release, its status.
+        chart: If the object is the record of a Helm command at work, the objects that it names.
+        is_hook: Whether the object is a Helm hook. A hook does not name its release.
     """
 
     key: ObjectKey
@@ -70,10 +77,17 @@ class Edit:
     owners: tuple[str, ...] = ()
     release: tuple[str, str] | None = None
     release_status: str = ""
+    chart: tuple[ChartObject, ...] = field(default=(), repr=False)
+    is_hook: bool = False
 
     @property
     def revision(self) -> int:
         return self.write.revision
+
+    @property
+    def deletes_lasting_dependent(self) -> bool:
+        """Whether this deletes an object that normally lives as long as its owner, such as an operator's Secret."""
+        return self.verb.is_deletion and bool(self.owners) and self.key.resource not in _DISPOSABLE
 
     @property
     def lacks_old(self) -> bool:
@@ -89,9 +103,13 @@ def find_edits(
     """
     values: dict[bytes, bytes | None] = dict(earlier)
     key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
+    doubtful: dict[tuple[bytes, int], bytes | None] = {}
     for write in writes:
         if write.is_doubtful:
+            doubtful[write.key, write.revision] = write.value
             continue
+        if doubtful and (created := doubtful.pop((write.key, write.expected), None)):  # it did succeed
+            values[write.key] = created
         key = key_of(write.key)
         old, values[write.key] = None if write.is_creation else values.get(write.key), write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
@@ -115,14 +133,19 @@ def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: Obj
         if old is None and plain:  # the write that sets the deletion timestamp has the whole object
             old = without_deletion_mark(plain)
     else:
-        verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED
+        is_creation = write.is_creation or (old is None and _is_new(after, write))
+        verb = ChangeVerb.CREATED if is_creation else ChangeVerb.UPDATED
         if after:
-            author = find_author({} if write.is_creation else before, after, (write.time_s, write.until_s))
+            author = find_author({} if is_creation else before, after, (write.time_s, write.until_s))
             is_substantial = _content(before) != _content(after) if before else not author.wrote_status
     value = after or before or {"metadata": {}}
     references = [owner for owner in value["metadata"].get("ownerReferences") or () if isinstance(owner, Mapping)]
     is_owned = any(owner.get("controller") for owner in references) and not author.name.startswith("kubectl")
-    is_by_controller = is_owned or author.name in CONTROL_PLANE_MANAGERS or _is_automatic(key, verb, value)
+    is_by_controller = is_owned or is_control_plane(author.name) or _is_automatic(key, verb, value)
+    if key.resource == "nodes" and before and after and not author.name:  # a removal records no author
+        is_by_controller |= _without_automatic_taints(before) == _without_automatic_taints(after)
+    release, status = _helm_release(key, value)
+    record = reader.read(write.value, write.key) if status in VERB_BY_STATUS else None
     return Edit(
         key,
         verb,
@@ -133,8 +156,29 @@ def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: Obj
         is_substantial,
         str(value["metadata"].get("uid") or ""),
         tuple(str(owner.get("uid")) for owner in references),
-        *_helm_release(key, value),
+        release,
+        status,
+        chart_objects(key, record) if record else (),
+        HOOK_ANNOTATION in _texts(value, "annotations"),
     )
+
+
+def _is_new(value: Object | None, write: LoggedWrite) -> bool:
+    """Return whether a write that names no earlier revision stores an object that was created just then."""
+    if write.expected or value is None:
+        return False
+    return time_within(value["metadata"].get("creationTimestamp"), (write.time_s, write.until_s)) is not None
+
+
+def _without_automatic_taints(node: Object) -> Object:
+    """Drop the taints by which the node controllers mirror a node's conditions."""
+    spec = node.get("spec") or {}
+    taints = [
+        taint
+        for taint in spec.get("taints") or ()
+        if taint.get("key") == _MANUAL_TAINT or not str(taint.get("key")).startswith(_AUTOMATIC_TAINTS)
+    ]
+    return {**_content(node), "spec": {**spec, "taints": taints}}
 
 
 def _content(value: Object) -> Object:
@@ -146,19 +190,19 @@ def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
     if key.resource in ROUTINE_RESOURCES or _AUTOMATIC_API_SERVICE in _texts(value, "labels"):
         return True
     if key.resource in _MAINTAINED_BY_CONTROLLERS:
-        return managers_of(value) <= CONTROL_PLANE_MANAGERS
+        return all(map(is_control_plane, managers_of(value)))
     if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the disk
         policy, phase = (value.get("spec") or {}).get("persistentVolumeReclaimPolicy"), value.get("status") or {}
         return (policy, phase.get("phase")) == ("Delete", "Released")
-    is_default_account = (key.resource, key.name) == ("serviceaccounts", "default")
-    return is_default_account and verb is ChangeVerb.CREATED and not managers_of(value)
+    # The controller manager creates an account in each namespace, and one for each of its controllers.
+    is_own_account = key.resource == "serviceaccounts" and (key.name == "default" or key.namespace == "kube-system")
+    return is_own_account and verb is ChangeVerb.CREATED and not managers_of(value)
 
 
 def _helm_release(key: ObjectKey, value: Object) -> tuple[tuple[str, str] | None, str]:
-    """Source: helm/helm pkg/storage/driver/secrets.go and pkg/action/validate.go."""
-    labels, annotations = _texts(value, "labels"), _texts(value, "annotations")
-    if labels.get("owner") == "helm" and key.name.startswith("sh.helm.release."):
-        return (key.namespace, str(labels.get("name"))), str(labels.get("status"))
+    if record := parse_record(key):
+        return (key.namespace, record.release), str(_texts(value, "labels").get("status", ""))
+    annotations = _texts(value, "annotations")
     if name := annotations.get("meta.helm.sh/release-name"):
         return (str(annotations.get("meta.helm.sh/release-namespace")), str(name)), ""
     return None, ""
