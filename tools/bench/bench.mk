@@ -3,7 +3,7 @@
 # make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script; dead masters (CASE=dead)
 # make bench-transfer  copy one file to every master over a slow link: orchestrator, scp, Ansible (SIZE, MBIT_S)
 # make bench-objects   `recover` of 5,000 objects against `kubectl create`; `snapshot diff` against `inspect` (5 minutes)
-# make bench-replay    `snapshot replay` of five WAL segments against a real etcd, and `changes` (SCALE=0.02 is a quick try)
+# make bench-replay    `snapshot replay` of five WAL segments against a real etcd, `changes` and `--undo` (CASE=changes; SCALE=0.02 is a quick try)
 BENCHES := bench-real bench-disaster bench-transfer bench-objects bench-replay
 
 .PHONY: $(BENCHES)

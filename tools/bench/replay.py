@@ -22,8 +22,10 @@ from pathlib import Path
 from orchestrator.adapters.local_socket import UnixHttpConnection
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
+from tests.e2e.real.build import Versions, build_kubernetes
+from tests.e2e.real.loopback import ControlPlane
 from tests.support.snapshots import tools_of
-from tools.bench.machine import describe_machine, load_average
+from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
 from tools.bench.replay_workload import BASE_ENTRY_BYTES, WRITES_PER_S, Workload, write_wal
 from tools.bench.usage import SAMPLE_S, ProcessUsage, anonymous_bytes, measure_command
 
@@ -31,6 +33,8 @@ ETCD_VERSION = "3.6.16"
 BASE_BYTES, SEGMENT_BYTES, SEGMENTS = 200_000_000, 64_000_000, 5
 ETCD, REPLAY, CONFIRMED, SHORT = "etcd", "snapshot replay", "snapshot replay --etcd", "snapshot replay, a tenth"
 EARLY, ALL_CHANGES, RECENT_CHANGES = "snapshot replay, nine revisions", "changes", "changes --deleted -n NS --since 5m"
+UNDO = "recover --undo --dry-run"
+_RATIOS = ((REPLAY, ETCD), (CONFIRMED, ETCD), (REPLAY, SHORT), (ALL_CHANGES, ETCD), (UNDO, ALL_CHANGES))
 _START_S = 1_600_000_000
 _PEER_SOCKET, _TIMEOUT_S = "peer:0", 300.0
 
@@ -44,6 +48,7 @@ class Inputs:
     short_wal: Path
     requests: list[bytes]
     revision: int
+    deletion_revision: int
 
 
 def generate(directory: Path, scale: float) -> Inputs:
@@ -54,7 +59,9 @@ def generate(directory: Path, scale: float) -> Inputs:
     workload.write_base(base)
     requests = write_wal(wal, workload.requests(), segment_bytes, SEGMENTS)
     write_wal(short_wal, requests, segment_bytes, SEGMENTS / 10)
-    return Inputs(base, wal, short_wal, requests, workload.revision)
+    # The revisions of the very last writes cannot be inferred exactly.
+    deletion = max(revision for revision in workload.deletions if revision < workload.revision - 10 * WRITES_PER_S)
+    return Inputs(base, wal, short_wal, requests, workload.revision, deletion)
 
 
 def measure_replay(base: Path, wal: Path, etcd: Path | None = None, point: str = "end") -> tuple[ProcessUsage, int]:
@@ -71,6 +78,17 @@ def measure_replay(base: Path, wal: Path, etcd: Path | None = None, point: str =
 
 def measure_changes(wal: Path, *options: str) -> ProcessUsage:
     return measure_command([sys.executable, "-m", "orchestrator", "changes", "--wal", str(wal), "--quiet", *options])
+
+
+def measure_undo(inputs: Inputs) -> ProcessUsage:
+    """Plan the undo of a ConfigMap's recent deletion, against an empty control plane on loopback."""
+    directory = inputs.base.with_name("plane")
+    directory.mkdir()
+    programs = build_kubernetes(Versions())
+    environment = {**BYTECODE_ENVIRONMENT, "PATH": f"{programs['kubectl'].parent}{os.pathsep}{os.environ['PATH']}"}
+    argv = [sys.executable, "-m", "orchestrator", "recover", f"--undo={inputs.deletion_revision}", "--dry-run"]
+    with ControlPlane(directory, programs) as plane:
+        return measure_command([*argv, f"--wal={inputs.wal}", f"--kubeconfig={plane.kubeconfig}", "-q"], environment)
 
 
 def prepare_data_directory(directory: Path, base: Path, requests: Sequence[bytes]) -> None:
@@ -121,11 +139,9 @@ def measure_etcd(etcd: Path, directory: Path) -> ProcessUsage:
     return ProcessUsage(wall_s, cpu_s, peak_bytes)
 
 
-def measure_variants(inputs: Inputs, etcd: Path) -> dict[str, ProcessUsage]:
-    """Run each variant once. Raises RuntimeError if a replay does not make every generated write."""
-    directory = inputs.base.with_name("etcd")
-    prepare_data_directory(directory, inputs.base, inputs.requests)
-    usages = {ETCD: measure_etcd(etcd, directory)}
+def measure_replays(inputs: Inputs, etcd: Path) -> dict[str, ProcessUsage]:
+    """Raises RuntimeError if a replay does not make every generated write."""
+    usages = {}
     for name, binary in ((CONFIRMED, etcd), (REPLAY, None)):
         usages[name], revision = measure_replay(inputs.base, inputs.wal, binary)
         if revision != inputs.revision:
@@ -133,9 +149,20 @@ def measure_variants(inputs: Inputs, etcd: Path) -> dict[str, ProcessUsage]:
     usages[SHORT], _ = measure_replay(inputs.base, inputs.short_wal)
     early = str(open_snapshot(inputs.base).facts.revision + 9)
     usages[EARLY], _ = measure_replay(inputs.base, inputs.wal, point=early)
+    return usages
+
+
+def measure_variants(inputs: Inputs, etcd: Path, *, with_replays: bool) -> dict[str, ProcessUsage]:
+    """Run each variant once."""
+    directory = inputs.base.with_name("etcd")
+    prepare_data_directory(directory, inputs.base, inputs.requests)
+    usages = {ETCD: measure_etcd(etcd, directory)}
+    if with_replays:
+        usages |= measure_replays(inputs, etcd)
     usages[ALL_CHANGES] = measure_changes(inputs.wal)
     period_s = int(time.time() - (_START_S + inputs.revision / WRITES_PER_S)) + 300  # the WAL's last five minutes
     usages[RECENT_CHANGES] = measure_changes(inputs.wal, "--deleted", "-n", "namespace-07", f"--since={period_s}s")
+    usages[UNDO] = measure_undo(inputs)
     return usages
 
 
@@ -158,7 +185,9 @@ def table(inputs: Inputs, usages: dict[str, ProcessUsage]) -> str:
     for name, usage in usages.items():
         lines.append(f"| {name} | {usage.wall_s:.2f} s | {usage.cpu_s:.2f} s | {usage.anonymous_bytes / 1e6:.0f} MB |")
     lines.append("")
-    for name, baseline in ((REPLAY, ETCD), (CONFIRMED, ETCD), (REPLAY, SHORT)):
+    for name, baseline in _RATIOS:
+        if name not in usages:
+            continue
         ours, other = usages[name], usages[baseline]
         lines.append(
             f"ratio {name} / {baseline}: wall {ours.wall_s / other.wall_s:.2f}, CPU {ours.cpu_s / other.cpu_s:.2f}, "
@@ -173,10 +202,15 @@ def main() -> int:
     parser.add_argument(
         "--scale", type=float, default=os.environ.get("SCALE", "1"), help="factor for all sizes (default: SCALE, or 1)"
     )
-    scale, etcd, load_before = parser.parse_args().scale, tools_of(ETCD_VERSION).etcd, load_average()
+    parser.add_argument(
+        "--case", choices=("all", "changes"), default=os.environ.get("CASE", "all"), help="default: CASE, or all"
+    )
+    options = parser.parse_args()
+    etcd = tools_of(ETCD_VERSION).etcd
+    load_before = load_average()
     with tempfile.TemporaryDirectory(prefix="orchestrator-bench-") as directory:
-        inputs = generate(Path(directory), scale)
-        print(table(inputs, measure_variants(inputs, etcd)))
+        inputs = generate(Path(directory), options.scale)
+        print(table(inputs, measure_variants(inputs, etcd, with_replays=options.case == "all")))
     print(f"\n{describe_machine(load_before)}")
     return 0
 

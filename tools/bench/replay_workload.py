@@ -33,6 +33,7 @@ class Workload:
         self._mod_revisions: dict[bytes, int] = {}
         self._busy_pods = list(range(0, objects, 10))  # most objects of a cluster never change
         self._new_pods = count(objects)
+        self.deletions: list[int] = []  # the revisions at which someone deletes a ConfigMap
 
     def write_base(self, path: Path) -> None:
         """Write the snapshot that the requests continue. Call this first."""
@@ -50,11 +51,21 @@ class Workload:
     def requests(self) -> Iterator[bytes]:
         """Yield requests without end. Their values have about 750 bytes on average."""
         for number in count(1):
-            if number % COMPACT_EVERY:
+            if number % COMPACT_EVERY in (100, 1000):
+                request = self._create_or_delete_settings(number // COMPACT_EVERY)
+            elif number % COMPACT_EVERY:
                 request = self._write(*self._next_change())
             else:
                 request = wire.encode((7, wire.encode((1, self.revision - COMPACT_EVERY // 2))))
             yield request + wire.encode((100, wire.encode((1, 1 << 62 | number))))  # the header with the request's id
+
+    def _create_or_delete_settings(self, number: int) -> bytes:
+        path = f"configmaps/default/settings-{number}"
+        key = f"/registry/{path}".encode()
+        if key not in self._mod_revisions:
+            return self._write(key, wal_support.sample_object(path, b"live"))
+        self.deletions.append(self.revision + 1)
+        return self._write(key, None)
 
     def _next_change(self) -> tuple[bytes, bytes | None]:
         """Return a key and its new value, or None for a deletion."""

@@ -24,7 +24,9 @@ from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, key_filter
 from orchestrator.core.replay.earlier import EarlierValues, are_different_clusters
 from orchestrator.core.replay.edits import Edit, ObjectReader, find_edits
+from orchestrator.core.replay.reconstruction import LOST_VALUE, Past, Value, logged_values, values_at
 from orchestrator.core.replay.timeline import find_resource
+from orchestrator.core.replay.window import Window
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.fields import encryption_key_name
@@ -69,19 +71,20 @@ class ChangeLog:
         keys: KeySource,
         session: Session,
         present: ParsedSnapshot | None = None,
-        since_s: float | None = None,
+        window: Window | None = None,
     ) -> ChangeLog:
         choices = await list_good_backups(request.backup.location, session) if request.backup else None
         named = await read_backup(request.backup, session) if request.backup and not choices else None
         address = str(next(iter(choices or ()), request.backup.typed)) if request.backup else ""
         cluster = None if request.wal_directories else await session.cluster(needs=())
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
-        inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), since_s)
+        inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), window)
         writes = await session.cleanup.enter_async_context(inferring)
         if writes.log.has_encrypted_values:
             await keys.fetch()
         notes = list(filter(None, (writes.start_note, writes.gap, writes.end_note, wal.unread_note)))
-        earlier = EarlierValues(writes.log, (writes.beginning or writes.log).first_revision, dict(writes.earlier))
+        logged = {key: value for key, value in writes.earlier.items() if value}
+        earlier = EarlierValues(writes.log, (writes.beginning or writes.log).first_revision, logged)
         search = BackupSearch(session, request.identity, choices, notes)
         log = cls(session, keys, writes, notes, earlier, request, search)
         if present:
@@ -133,6 +136,18 @@ class ChangeLog:
             self._add_backup(await read_backup(self._request.backup, self.session))
         return self.present or self.backup
 
+    async def values_at(self, revision: int) -> dict[bytes, Value]:
+        """Return the objects that are known to have existed at a revision."""
+        log = self.writes.log
+        decrypt = self.keys.known.try_decrypt
+        base = await self.any_snapshot()
+        stored = values_at(Past(base, log, self.writes.prefix, decrypt), revision) if base else {}
+        logged = {key: value for key, value in logged_values(log, revision, decrypt).items() if value != LOST_VALUE}
+        values: dict[bytes, Value | None] = {**stored, **self.writes.earlier, **self.earlier.proven, **logged}
+        if self.present:  # its history is exact, whereas the WAL's writes are inferred
+            values |= {key: value for key, value in stored.items() if value}
+        return {key: value for key, value in values.items() if value is not None}
+
     def _add_present(self, present: ParsedSnapshot) -> None:
         self.present = present
         self.earlier.add(present, "the members' history")
@@ -167,7 +182,8 @@ class ChangeLog:
             raise
 
     def _definitions(self) -> list[Any]:
-        values = {
+        values = {key: value for key, value in self.writes.earlier.items() if CRD_DIRECTORY in key}
+        values |= {
             write.key: write.value for write in self.writes.log.writes() if CRD_DIRECTORY in write.key and write.value
         }
         logged = filter(None, (self.reader.read(value, key) for key, value in values.items()))

@@ -47,7 +47,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
     # Only the whole WAL has every CRD that may define a kind.
     is_built_in = all(find_resource(word, {*BUILT_IN_RESOURCES}) for word in request.kinds.split(",") if word)
     start_s = wanted.since_s - HELM_WAIT_S if wanted.since_s is not None and is_built_in else None
-    log = await ChangeLog.read(request.source, request.kinds, keys, session, since_s=start_s)
+    log = await ChangeLog.read(request.source, request.kinds, keys, session, window=start_s)
     writes = log.writes
     if request.kinds:
         wanted = replace(wanted, resources=await log.resolve_kinds(request.kinds))

@@ -19,6 +19,11 @@ from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, api_resource
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 
 _SUPPORTING_RESOURCES = (NAMESPACES, CRDS, VOLUMES, *DEPENDENCY_RESOURCES)
+SUPPORTING_DIRECTORIES = tuple(
+    b"apiextensions.k8s.io/customresourcedefinitions/" if resource == CRDS else f"{resource}/".encode()
+    for resource in _SUPPORTING_RESOURCES
+)
+"""Where etcd has their keys, below the prefix."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest, take_present
+from orchestrator.app.objects.recovery_source import SUPPORTING_DIRECTORIES
 from orchestrator.app.replay.without_backup import write_objects
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -15,8 +16,8 @@ from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
 from orchestrator.core.replay.earlier import UNPROVEN_OVERRIDE, describe_unproven
 from orchestrator.core.replay.edits import Edit
-from orchestrator.core.replay.reconstruction import Past, Value, logged_values, values_at
 from orchestrator.core.replay.undo import RevisionRange, Undo, plan_undo
+from orchestrator.core.replay.window import AroundRevisions
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -34,7 +35,9 @@ async def load_undo(
     """Return a snapshot from before an action, its objects of those names, and the origins of unproven values."""
     # Take the snapshot first: the next compaction may discard the values.
     present = await take_present(session) if session.has_inventory or not request.wal_directories else None
-    log, revisions = await ChangeLog.read(request, "", keys, session, present), request.revisions
+    revisions = request.revisions
+    window = AroundRevisions(revisions.first, revisions.last, () if present else SUPPORTING_DIRECTORIES)
+    log = await ChangeLog.read(request, "", keys, session, present, window)
     found = await log.find_actions(ChangeFilter(), revisions.first)
     if await log.look_for_earlier(_edits_in(found, revisions)):
         found = await log.find_actions(ChangeFilter(), revisions.first)
@@ -49,12 +52,8 @@ async def load_undo(
     if not (undo.targets or undo.created) and (names or namespaces):
         raise UsageError(f"revisions {revisions} changed no such object")
     # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
-    decrypt, revision = keys.known.try_decrypt, revisions.first - 1
-    values: dict[bytes, Value]
-    if base := await log.any_snapshot():
-        values = values_at(Past(base, log.writes.log, log.writes.prefix, decrypt), revision)
-    else:
-        values = {key: value for key, value in logged_values(log.writes.log, revision, decrypt).items() if value}
+    revision = revisions.first - 1
+    values = await log.values_at(revision)
     for note in log.notes:
         session.warn(note)
     description = f"the state before revisions {revisions}"

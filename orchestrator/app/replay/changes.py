@@ -6,17 +6,17 @@ import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.archives import find_archives
 from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
-from orchestrator.core.replay.earlier import first_replacements
 from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import WalSource
-from orchestrator.core.replay.window import segments_in_order
+from orchestrator.core.replay.window import AroundRevisions, Window, keys_to_look_up, segments_in_order
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.wal import WalError
@@ -47,7 +47,7 @@ class WalWrites:
     end_note: str
     start_note: str = ""
     beginning: InferredLog | None = None
-    earlier: Mapping[bytes, bytes] = field(default_factory=dict)
+    earlier: Mapping[bytes, bytes | None] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,20 +61,20 @@ class History:
 
 @asynccontextmanager
 async def infer_writes(
-    wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool, since_s: float | None = None
+    wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool, window: Window | None = None
 ) -> AsyncIterator[WalWrites]:
     """Read the cluster's newest WAL, as far back as any member or archive has it. Raises RefusedError.
 
-    The writes before ``since_s`` may be left out. If anything is irregular, such as a gap or a clock, none are.
+    The writes before the ``window`` may be left out. If anything is irregular, such as a gap or a clock, none are.
     """
     if not wal.sources:
         raise RefusedError(
             f"no WAL was found: {wal.unread_note or 'the masters have no data'}", suggest_command("check")
         )
     peers = group_by_history(wal.sources)[0]
-    if since_s is not None:
+    if window is not None:
         with open_scratch(spool.path) as scratch:
-            if recent := await _infer_recent(wal, peers, is_wanted, since_s, scratch, spool):
+            if recent := await _infer_recent(wal, peers, is_wanted, window, scratch, spool):
                 yield recent
                 return
     async with infer_history(wal, peers, is_wanted, spool) as history:
@@ -85,22 +85,27 @@ async def _infer_recent(
     wal: WalAccess,
     peers: Sequence[WalSource],
     is_wanted: Callable[[bytes], bool],
-    since_s: float,
+    window: Window,
     scratch: ScratchFile,
     spool: Spool,
 ) -> WalWrites | None:
     archives, notes = await find_archives(wal, peers)
     search, keys = SegmentSearch(wal, segments_in_order(peers[0], archives), spool), KeyCounter()
     with suppress(WalError, UsageError):
-        if not (index := await search.index_before(since_s)):
+        since_s = await search.start_time_s(window)
+        if since_s is None or not (index := await search.index_before(since_s)):
             return None
         inference = WriteInference(scratch, _counting(is_wanted, keys), index, _count_voters(wal))
         sequence = await wal.read(inference, [*peers, *archives], archives)
         log = inference.finish()
         if sequence.stop_reason or log.clock.was_set_back or (log.clock.first_time_s or math.inf) > since_s:
             return None
-        replaced = {write.key: write.expected for write in first_replacements(log)}
-        earlier = await search.earlier_values(replaced, index + 1)
+        directories: tuple[bytes, ...] = ()
+        if isinstance(window, AroundRevisions):
+            if not window.is_exact_in(log):
+                return None
+            directories = tuple(keys.prefix() + directory for directory in window.directories)
+        earlier = await search.earlier_values(keys_to_look_up(log, window), directories, index + 1)
         used, beginning = tuple(dict.fromkeys(map(str, sequence.used))), await search.head(0)
         if beginning.first_revision and beginning.clock.first_time_s:
             return WalWrites(log, keys.prefix(), used, "", sequence.end_note, "; ".join(notes), beginning, earlier)
@@ -112,6 +117,7 @@ def _count_voters(wal: WalAccess) -> int:
 
 
 def _counting(is_wanted: Callable[[bytes], bool], keys: KeyCounter) -> Callable[[bytes], bool]:
+    @lru_cache(maxsize=1 << 15)  # few keys get most of the writes
     def count_and_select(key: bytes) -> bool:
         keys.add(key)
         return is_wanted(key)

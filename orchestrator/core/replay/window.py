@@ -8,19 +8,46 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import takewhile
+from typing import NamedTuple
 
+from orchestrator.core.replay.earlier import first_replacements
 from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import Segment, WalSource
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
 from orchestrator.etcd.history import ScratchFile
-from orchestrator.etcd.requests import Put, Txn, UnsupportedError, decode_request
+from orchestrator.etcd.requests import Put, Txn, UnsupportedError, decode_request, decode_usual_write
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner, WalReader
 from orchestrator.etcd.wal_search import search_entries
 
 Place = tuple[WalSource, Segment]
 _HEAD_RENEWALS, _MAX_HEAD_ENTRIES = 12, 5000
+_MISCOUNT = 5
+"""How far a revision that is not exact is assumed to be off."""
 NOBODY = WalOwner("", "any")
+
+
+class AroundRevisions(NamedTuple):
+    """A range, the writes after it, and enough before it to find the neighbouring actions.
+
+    Attributes:
+        directories: The keys in these directories below the prefix are needed even if they were written long before.
+    """
+
+    first: int
+    last: int
+    directories: tuple[bytes, ...] = ()
+
+    def is_exact_in(self, log: InferredLog) -> bool:
+        """Return whether these numbers certainly mean the same writes in a part of the WAL as in all of it."""
+        near = range(self.first - _MISCOUNT, self.last + _MISCOUNT + 1)
+        is_covered = log.first_revision < self.first and self.last <= log.last_revision
+        return is_covered and all(write.is_exact for write in log.writes() if write.revision in near)
+
+
+Window = float | AroundRevisions
+"""The part of a WAL that is needed. A number is the time at which it begins."""
 
 
 def segments_in_order(peer: WalSource, archives: Sequence[WalSource]) -> list[Place]:
@@ -44,22 +71,53 @@ def read_head(head: memoryview, scratch: ScratchFile) -> InferredLog:
     return inference.finish()
 
 
-def last_index_before(segment: memoryview, time_s: float) -> int:
-    """Return the index of an entry up to which no Lease in a segment has reached a time; 0 if there is none.
+class Landmark(NamedTuple):
+    """The renewal of a Lease. ``replaced`` is the revision of that Lease's previous renewal; 0 if it is unknown."""
 
-    Only every few renewals are decoded. A clock that is ahead makes the result earlier, which is the safe side.
-    """
-    clock, marks = RevisionClock(), [0, 0]
+    raft_index: int
+    time_s: float
+    replaced: int
+
+
+def find_landmarks(segment: memoryview) -> list[Landmark]:
+    """Return every few renewals of a segment."""
+    clock = RevisionClock()
+    landmarks = []
     with suppress(WalError):  # the reading of the history reports it
         found = search_entries(segment, lambda key: CLOCK_KEYS in key)
         renewals = (entry for entry in found if CLOCK_KEYS in entry.data)
         for number, entry in enumerate(renewals):
             if number % _HEAD_RENEWALS == 0 and (put := _first_put(entry)):
                 clock.add(put.key, put.value, entry.raft_index)
-                if (clock.last_claimed_time_s or 0) >= time_s:
-                    break
-                marks = [marks[1], entry.raft_index] if clock.renewal_count else marks
-    return marks[0]
+                if time_s := clock.last_claimed_time_s:
+                    usual = decode_usual_write(entry.data)
+                    landmarks.append(Landmark(entry.raft_index, time_s, usual[1] if usual else 0))
+    return landmarks
+
+
+def last_index_before(landmarks: Sequence[Landmark], time_s: float) -> int:
+    """Return the index of an entry up to which no Lease has reached a time; 0 if there is none.
+
+    A clock that is ahead makes the result earlier, which is the safe side.
+    """
+    earlier = list(takewhile(lambda landmark: landmark.time_s < time_s, landmarks))
+    return earlier[-2].raft_index if len(earlier) > 1 else 0
+
+
+def time_near(landmarks: Sequence[Landmark], revision: int) -> float | None:
+    """Return the time of the last landmark that replaces an earlier revision, or else of the first."""
+    earlier = [landmark for landmark in landmarks if 0 < landmark.replaced < revision] or landmarks[:1]
+    return earlier[-1].time_s if earlier else None
+
+
+def keys_to_look_up(log: InferredLog, window: Window) -> dict[bytes, int]:
+    """Return the keys whose values from before the log are needed, with their revisions then; 0 if that is unknown."""
+    replaced = {write.key: write.expected for write in first_replacements(log)}
+    if not isinstance(window, AroundRevisions):
+        return replaced
+    # Most keys are those of pods, and the pods' earlier writes say nothing about the range.
+    needed = {write.key for write in log.writes() if write.revision >= window.first or b"/pods/" not in write.key}
+    return {key: revision for key, revision in replaced.items() if key in needed}
 
 
 def _first_put(entry: RaftEntry) -> Put | None:

@@ -1,4 +1,4 @@
-"""`changes --since` reads a part of the WAL, and lists what a reading of all of it would."""
+"""`changes --since` and `--undo` read a part of the WAL, and find what a reading of all of it would."""
 
 import gzip
 import json
@@ -50,3 +50,12 @@ def test_recent_changes_equal_those_of_the_whole_wal(tmp_path, clock_error_s):
         assert listed[key] == whole[key]
     if not clock_error_s:
         assert [number for number in range(SEGMENTS) if f"/{number:016x}-" in result.err] == [1, 9, 10, 11]
+
+
+def test_undo_decodes_only_recent_segments_and_searches_the_others(tmp_path):
+    options = write_wal(tmp_path, 0)
+    revision = json.loads(run_forked(["changes", *options, "--json"]).out)["changes"][-1]["revision"]
+    result = run_forked(["recover", *options, f"--undo={revision}", "--kubeconfig=none"], COLUMNS="400", PATH="")
+    decoded = "".join(line for line in result.err.splitlines() if "earlier values" not in line)
+    assert [number for number in range(SEGMENTS) if f"/{number:016x}-" in decoded] == [9, 10, 11]
+    assert "kubectl is not installed" in result.err, "the action was found"
