@@ -22,7 +22,7 @@ from orchestrator.core.backups.inspection import (
     resource_rows,
     verification_lines,
 )
-from orchestrator.core.report.actions import action_lines
+from orchestrator.core.report.action_lines import list_lines
 from orchestrator.core.report.changes import ChangesResult, change_rows
 from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, VerifiedFile, change_lines
 from orchestrator.core.text import printable
@@ -63,5 +63,5 @@ def print_changes(console: Console, result: ChangesResult) -> None:
         print_rows(console, change_rows(result.changes))
         console.print()
     print_pairs(console, result.lines())
-    for action in () if result.lists_writes else result.changes.actions:
-        print_preformatted(console, ("", *action_lines(action)))
+    if not result.lists_writes:
+        print_preformatted(console, list_lines(result.changes.actions, folds_periodic=result.folds_periodic))

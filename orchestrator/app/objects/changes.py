@@ -67,7 +67,13 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
 
     is_brief = not (request.as_json or request.shows_diffs)
     style = ActionFormat(
-        log.reader, render, request.show_secrets, write_yaml if request.shows_diffs else None, is_brief
+        log.reader,
+        render,
+        request.show_secrets,
+        write_yaml if request.shows_diffs else None,
+        is_brief,
+        wanted,
+        request.kinds,
     )
     with interruptible():
         # An entry for every write takes more memory than all the rest, so they are made only if they are shown.
@@ -76,7 +82,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
         document = changes_document(changes, writes.log, writes.sources, log.notes, render, writes.beginning)
         actions = tuple(style.entry(action, edits) for action, edits in listed)
     document = document.model_copy(update={"actions": actions, "unattributed": found.unattributed})
-    return ChangesResult(document, request.lists_writes, session.has_inventory)
+    return ChangesResult(document, request.lists_writes, session.has_inventory, is_brief and not wanted.name)
 
 
 def _first_revision(log: ChangeLog, since_s: float | None) -> int:

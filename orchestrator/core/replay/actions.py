@@ -233,7 +233,9 @@ class ActionFinder:
         action = self._current_burst(_burst_name(edit), edit)
         # One kubectl command writes each object once, so a second write is another command.
         writes_once = not edit.author.name or edit.author.name.startswith("kubectl")
-        return None if action and writes_once and edit.key in action.keys else action
+        if action and writes_once and edit.key in action.keys:
+            return None
+        return action
 
     def _current_burst(self, name: str, edit: Edit) -> Action | None:
         burst = self._by_author.get(name)
@@ -300,4 +302,7 @@ def listed_edits(action: Action, wanted: ChangeFilter) -> list[Edit]:
         edits = [edit for edit in action.consequences if wanted.selects(edit.key, edit.verb)]
     if not any(wanted.is_recent(edit.write.time_s) for edit in edits):
         return []
+    if wanted.only_deleted:  # its undo cannot be narrowed to the deletions
+        others = [edit for edit in action.edits if not edit.verb.is_deletion]
+        edits += [edit for edit in others if wanted.selects(edit.key, ChangeVerb.DELETED)]
     return sorted(edits, key=lambda edit: edit.revision)

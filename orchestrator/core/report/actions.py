@@ -1,32 +1,31 @@
-"""The actions in a WAL, as text and as JSON. A Secret's values appear only on request."""
+"""Describe the actions in a WAL, each with its undo. A Secret's values appear only on request."""
 
 from __future__ import annotations
 
 import difflib
-import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.objects.differences import HIDDEN_VALUE, FieldChange, diff_for_reading, without_bookkeeping
+from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading, without_bookkeeping
+from orchestrator.core.objects.helm import VERB_BY_STATUS, parse_record
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
-from orchestrator.core.objects.resource_names import singular_name
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.replay.actions import Action
-from orchestrator.core.replay.changes import ChangeVerb
+from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
 from orchestrator.core.replay.clocks import MAX_PAUSE_S
 from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.report.changes import ActionChange, ActionEntry
-from orchestrator.core.text import format_utc, pluralize
-from orchestrator.errors import Render, render_nothing, suggest_command
+from orchestrator.core.report.periodic import MIN_REPEATS
+from orchestrator.core.text import format_utc
+from orchestrator.errors import NextStep, Render, render_nothing, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
-from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
 NO_EARLIER_VALUE = "the earlier value is unknown"
-_MARKS = {ChangeVerb.CREATED: "+", ChangeVerb.UPDATED: "~", ChangeVerb.DELETING: "-", ChangeVerb.DELETED: "-"}
-_MAX_CHANGES, _MAX_FIELDS, _MAX_VALUE_LENGTH = 20, 5, 60
+_MAX_CHANGES = 20
 _HIDDEN_CHANGED_VALUE = "(hidden, changed)"
 
 
@@ -37,6 +36,7 @@ class ActionFormat:
     Attributes:
         write_yaml: If given, each change has a diff of the whole object.
         is_brief: Whether to describe only the first changes of a long action.
+        kinds: The resources of ``wanted``, as typed.
     """
 
     reader: ObjectReader
@@ -44,14 +44,16 @@ class ActionFormat:
     show_secrets: bool = False
     write_yaml: Callable[[Any], str] | None = None
     is_brief: bool = False
+    wanted: ChangeFilter = field(default_factory=ChangeFilter)
+    kinds: str = ""
 
     def entry(self, action: Action, listed: Sequence[Edit]) -> ActionEntry:
         first, last = action.span
         time_s = first.author.time_s or first.write.time_s
         until_s = first.author.time_s or first.write.until_s
-        undo = suggest_command("recover", undo=f"{first.revision}-{last.revision}")
+        undo = self._undo(action, listed)
         own = set(map(id, action.edits))
-        described = listed[:_MAX_CHANGES] if self.is_brief else listed
+        described = _first_changes(action, listed) if self.is_brief else listed
         return ActionEntry(
             first_revision=first.revision or None,
             last_revision=last.revision or None,
@@ -62,8 +64,30 @@ class ActionFormat:
             omitted=len(listed) - len(described),
             other_changes=len(own - set(map(id, listed))),
             followed=action.followed,
-            undo=self.render(undo) if action.edits and first.revision else "",
+            undo=self.render(undo) if undo else "",
+            command=_helm_command(action),
+            is_repetitive=_is_repetitive(listed),
         )
+
+    def _undo(self, action: Action, listed: Sequence[Edit]) -> NextStep | None:
+        """Return the command that undoes the listed edits, with what their deletions took along, and no others."""
+        first, last = action.span
+        shown = set(map(id, listed))
+        if not first.revision or shown.isdisjoint(map(id, (*action.edits, *action.consequences))):
+            return None
+        names = ["/".join(filter(None, (self.kinds, self.wanted.name)))] if self.kinds else []
+        namespaces = [self.wanted.namespace] if self.wanted.namespace else []
+        if names and action.consequences:  # these are of other kinds, which the filter would leave out
+            emptied = [edit.key for edit in listed if _count_contents(edit, action)]
+            if shown.issuperset(map(id, action.edits)):
+                names = []
+            elif emptied and all(edit.key.resource == NAMESPACES for edit in listed):
+                names = []
+                namespaces = [edit.key.name for edit in listed]
+            else:
+                defined = [key.name for key in emptied if key.resource == CRDS]
+                names = [*names, *defined] if self.wanted.name else [",".join((*names, *defined))]
+        return suggest_command("recover", *names, namespace=namespaces, undo=f"{first.revision}-{last.revision}")
 
     def _change(self, edit: Edit, action: Action, *, is_own: bool) -> ActionChange:
         etcd_key, stored = edit.write.key, None if edit.verb.is_deletion else edit.write.value
@@ -84,6 +108,7 @@ class ActionFormat:
             objects=_count_contents(edit, action),
             is_by_controller=not is_own,
             diff=self._diff(old, new),
+            release_status=edit.release_status,
         )
 
     def _diff(self, old: Object | None, new: Object | None) -> tuple[str, ...]:
@@ -91,6 +116,28 @@ class ActionFormat:
             return ()
         before, after = (self.write_yaml(value).splitlines() if value else [] for value in (old, new))
         return tuple(difflib.unified_diff(before, after, lineterm=""))[2:]  # without the two file names
+
+
+def _first_changes(action: Action, listed: Sequence[Edit]) -> Sequence[Edit]:
+    """Helm's records are all kept, because they share one line."""
+    if action.helm_record is None:
+        return listed[:_MAX_CHANGES]
+    objects = [edit for edit in listed if not parse_record(edit.key)]
+    return objects[:_MAX_CHANGES] + [edit for edit in listed if parse_record(edit.key)]
+
+
+def _helm_command(action: Action) -> str:
+    record = action.helm_record
+    if record is None or record.release is None:
+        return ""
+    return f"helm {VERB_BY_STATUS[record.release_status]} {'/'.join(record.release)}"
+
+
+def _is_repetitive(edits: Sequence[Edit]) -> bool:
+    """Return whether the edits update the same objects over and over. A writer that never pauses makes one action."""
+    if len(edits) < MIN_REPEATS or any(edit.verb is not ChangeVerb.UPDATED for edit in edits):
+        return False
+    return min(Counter(edit.key for edit in edits).values()) >= MIN_REPEATS
 
 
 def _count_contents(edit: Edit, action: Action) -> int:
@@ -131,62 +178,3 @@ def _hide_values(secret: Object | None, other: Object | None) -> dict[str, Json]
     if "annotations" in metadata:
         metadata["annotations"] = hide(metadata["annotations"], other["metadata"].get("annotations"))
     return {**secret, **data, "metadata": metadata}
-
-
-def action_lines(action: ActionEntry) -> Iterator[str]:
-    """Yield a heading, a line for each change, and the command that undoes them all."""
-    first, last = action.first_revision or "?", action.last_revision or "?"
-    revisions = f"revision {first}" if first == last else f"revisions {first}-{last}"
-    time = " to ".join(filter(None, (action.time_utc, action.latest_time_utc))) or "time unknown"
-    yield f"{time}  {revisions}, {_describe_author(action)}"
-    for change in action.changes:
-        yield from (f"  {line}" for line in _change_lines(change, action))
-    if action.omitted:
-        yield f"  and {action.omitted:,} more; --json lists them"
-    if action.other_changes:
-        yield f"  and {pluralize(action.other_changes, 'other change')}, which the undo includes"
-    if action.followed and (action.undo or action.author):
-        yield f"  {pluralize(action.followed, 'write')} by controllers followed"
-    if action.undo:
-        yield f"  to undo  {action.undo}"
-
-
-def _describe_author(action: ActionEntry) -> str:
-    if action.author:
-        return f"by {action.author}"
-    own = [change for change in action.changes if not change.is_by_controller]
-    if not own and not action.other_changes:
-        return "by controllers"
-    is_deletion = own and all(change.verb.is_deletion for change in own)
-    return "a deletion records no author" if is_deletion else "no author is recorded"
-
-
-def _change_lines(change: ActionChange, action: ActionEntry) -> Iterator[str]:
-    name = f"{_MARKS[change.verb]} {singular_name(ObjectKey(change.resource, change.namespace, change.name))}"
-    name += f", with {pluralize(change.objects, 'object')}" if change.objects else ""
-    name += ", by a controller" if change.is_by_controller and action.undo else ""
-    if change.diff:
-        yield f"{name}  (revision {change.revision}{f'; {change.note}' if change.note else ''})"
-        yield from (f"    {line}" for line in change.diff)
-        return
-    details = [change.note] if change.note else list(map(_describe_field, change.fields[:_MAX_FIELDS]))
-    if len(change.fields) > _MAX_FIELDS:
-        details.append(f"and {pluralize(len(change.fields) - _MAX_FIELDS, 'more field')}; see --diff")
-    if len(details) == 1:
-        yield f"{name}  {details[0]}"
-    else:
-        yield from (name, *(f"    {detail}" for detail in details))
-
-
-def _describe_field(field: FieldChange) -> str:
-    if HIDDEN_VALUE in (field.old, field.new):
-        return f"{field.path}: {'added' if field.old is None else 'removed' if field.new is None else 'changed'}"
-    return f"{field.path}: {_describe_value(field.old)} -> {_describe_value(field.new)}"
-
-
-def _describe_value(value: Json) -> str:
-    if value is None:
-        return "(none)"
-    is_plain = isinstance(value, str) and value.isprintable() and value.strip() == value and value
-    text = value if is_plain else json.dumps(value, separators=(",", ":"), sort_keys=True, default=str)
-    return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[: _MAX_VALUE_LENGTH - 3]}..."

@@ -63,6 +63,11 @@ class ActionChange(Frozen):
     objects: int
     is_by_controller: bool
     diff: tuple[str, ...]
+    release_status: str = Field(default="", exclude=True)
+
+    @property
+    def key(self) -> ObjectKey:
+        return ObjectKey(self.resource, self.namespace, self.name)
 
 
 class ActionEntry(Frozen):
@@ -72,8 +77,9 @@ class ActionEntry(Frozen):
         latest_time_utc: If the time is known only roughly, the action began between ``time_utc`` and this.
         author: The field manager, which names a tool. It is empty if none is recorded, as for a deletion.
         changes: The changes that match the command's filters.
-        other_changes: The number of the action's other changes. ``undo`` undoes those too.
+        other_changes: The number of the action's other changes. ``undo`` leaves those alone.
         followed: The number of writes that controllers made in response.
+        command: For a Helm command, its verb and release, such as `helm upgrade pay/web`.
     """
 
     first_revision: int | None
@@ -85,6 +91,8 @@ class ActionEntry(Frozen):
     other_changes: int
     followed: int
     undo: str
+    command: str = ""
+    is_repetitive: bool = Field(default=False, exclude=True)
     omitted: int = Field(default=0, exclude=True)  # only the text leaves changes out
 
 
@@ -193,6 +201,7 @@ class ChangesResult(Result):
     changes: ChangesDocument
     lists_writes: bool = False
     knows_cluster: bool = True
+    folds_periodic: bool = False
 
     def document(self) -> ChangesDocument:
         return self.changes
@@ -209,5 +218,5 @@ class ChangesResult(Result):
         elif changes.unattributed:
             lines.append(("not listed", f"{pluralize(changes.unattributed, 'other write')} by controllers; see --all"))
         if changes.actions and not (self.lists_writes or self.knows_cluster):
-            lines.append(("note", "to undo an action, add the cluster to its command with -i or --kubeconfig"))
+            lines.append(("note", "add the cluster to an undo command, with -i or --kubeconfig"))
         return tuple(lines)

@@ -72,7 +72,7 @@ def document(line):
 
 def test_changes_shows_an_action_with_its_undo():
     out = run("changes --wal 'etcd data'").out
-    assert "14:02:00Z to 2030-01-31T14:03:00Z  revision 11, a deletion records no author" in out
+    assert "14:02:00Z to 2030-01-31T14:03:00Z  revision 11,\n      a deletion records no author" in out
     assert "  - namespace shop, with 2 objects\n" in out
     assert printed_command("to undo", out.partition("revision 11,")[2]) == "recover --wal 'etcd data' --undo 11-11"
 

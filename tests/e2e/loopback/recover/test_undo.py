@@ -67,7 +67,7 @@ def test_edit_is_shown_and_undone_except_where_someone_changed_it_again(plane, n
     plane.kubectl("patch", "configmap/conf", f"--namespace={namespace}", '--patch={"data": {"later": "yes"}}')
 
     text = show(plane, "-n", namespace, "--since", "1h")
-    assert f"~ deployment {namespace}/web  spec.template.spec.containers[web].image: web:1.4 -> web:1.5" in text
+    assert f"~ deployment {namespace}/web\n      spec.template.spec.containers[web].image: web:1.4 -> web:1.5" in text
     assert f"~ secret {namespace}/key  data.key: changed" in text
     assert "by kubectl-client-side-apply" in text
     assert "replicaset" not in text

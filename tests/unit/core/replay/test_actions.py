@@ -10,7 +10,8 @@ from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.edits import ObjectReader, find_edits
 from orchestrator.core.replay.reconstruction import LOST_VALUE
 from orchestrator.core.replay.undo import RevisionRange, parse_range, plan_undo
-from orchestrator.core.report.actions import ActionFormat, action_lines
+from orchestrator.core.report.action_lines import action_lines
+from orchestrator.core.report.actions import ActionFormat
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.kubernetes.schema import Schema
 from tests.support.next_steps import render_after
