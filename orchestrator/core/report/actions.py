@@ -135,7 +135,7 @@ def _helm_command(action: Action) -> str:
 
 def _is_repetitive(edits: Sequence[Edit]) -> bool:
     """Return whether the edits update the same objects over and over. A writer that never pauses makes one action."""
-    if len(edits) < MIN_REPEATS or any(edit.verb is not ChangeVerb.UPDATED for edit in edits):
+    if len(edits) < MIN_REPEATS or any(edit.verb.is_deletion for edit in edits):
         return False
     return min(Counter(edit.key for edit in edits).values()) >= MIN_REPEATS
 

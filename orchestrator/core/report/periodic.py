@@ -17,13 +17,16 @@ _MIN_KUBECTL_PERIOD_S = 55.0
 
 
 def find_periodic(actions: Sequence[ActionEntry]) -> list[list[ActionEntry]]:
-    """Return the actions of each periodic writer. One that also changes anything else is not among them."""
+    """Return the actions of each periodic writer, except those that also change something else."""
     alike: dict[Hashable, list[ActionEntry]] = {}
-    for action in actions:
+    later_paths: dict[Hashable, frozenset[str]] = {}
+    for action in reversed(actions):
         only_updates = all(change.verb is ChangeVerb.UPDATED for change in action.changes)
-        if only_updates and not action.command and (action.is_repetitive or not action.omitted):
+        if not action.command and (action.is_repetitive or (only_updates and not action.omitted)):
             keys = frozenset(change.key for change in action.changes)
             paths = frozenset(field.path for change in action.changes for field in change.fields)
+            paths = paths or later_paths.get((action.author, keys), paths)  # the first has no earlier value
+            later_paths[action.author, keys] = paths
             alike.setdefault((action.author, keys, paths), []).append(action)
     return [series for series in alike.values() if _is_periodic(series)]
 
@@ -34,7 +37,7 @@ def _is_periodic(series: Sequence[ActionEntry]) -> bool:
     times_s = [datetime.fromisoformat(action.time_utc).timestamp() for action in series if action.time_utc]
     if len(times_s) < MIN_REPEATS:
         return False
-    pauses_s = [later - earlier for earlier, later in pairwise(times_s)]
+    pauses_s = [later - earlier for earlier, later in pairwise(sorted(times_s))]
     period_s = median(pauses_s)
     may_be_typed = not series[0].author or series[0].author.startswith("kubectl")
     if may_be_typed and period_s < _MIN_KUBECTL_PERIOD_S:
