@@ -22,17 +22,10 @@ VERB_BY_STATUS = {
     "uninstalling": "uninstall",
 }
 """The status that a release's record has while each command is at work."""
-_RECORD_NAME = re.compile(r"sh\.helm\.release\.v1\.(.+)\.(v[0-9]+)")
+_RECORD_NAME = re.compile(r"sh\.helm\.release\.v1\.(.+)\.v[0-9]+")
 _METADATA = re.compile(r"^metadata:.*(?:\n(?:[ #].*)?$)*", re.MULTILINE)
 _KIND = re.compile(r"""^kind: *["']?(\w+)""", re.MULTILINE)
 _MAX_RELEASE_BYTES = 64 << 20
-
-
-class Record(NamedTuple):
-    """The Secret or ConfigMap in which Helm keeps one version of a release, such as `v3`."""
-
-    release: str
-    version: str
 
 
 class ChartObject(NamedTuple):
@@ -45,9 +38,10 @@ class ChartObject(NamedTuple):
         return key.name == self.name and key.namespace in ("", self.namespace) and key.resource.startswith(stem)
 
 
-def parse_record(key: ObjectKey) -> Record | None:
+def recorded_release(key: ObjectKey) -> str | None:
+    """Return the release's name if the object is a record, in which Helm keeps one version of a release."""
     match = key.resource in ("secrets", "configmaps") and _RECORD_NAME.fullmatch(key.name)
-    return Record(match[1], match[2]) if match else None
+    return match[1] if match else None
 
 
 def chart_objects(key: ObjectKey, record: Mapping[str, Any]) -> tuple[ChartObject, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from orchestrator.core.objects.helm import VERB_BY_STATUS, parse_record
+from orchestrator.core.objects.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeFilter, ChangeVerb
 from orchestrator.core.replay.edits import Edit
@@ -278,7 +278,7 @@ def _prepares(edit: Edit, record: Edit) -> bool:
         return edit.key.resource in (NAMESPACES, CRDS)
     if record.release_status == "uninstalling":
         return not edit.release and (edit.is_hook or _is_in_chart(edit, record))
-    is_own_record = edit.release == record.release and parse_record(edit.key) is not None
+    is_own_record = edit.release == record.release and recorded_release(edit.key) is not None
     return is_own_record and record.release_status != "pending-install"
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
 from orchestrator.core.objects.differences import without_bookkeeping
-from orchestrator.core.objects.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, parse_record
+from orchestrator.core.objects.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, recorded_release
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
 from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
@@ -200,8 +200,8 @@ def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
 
 
 def _helm_release(key: ObjectKey, value: Object) -> tuple[tuple[str, str] | None, str]:
-    if record := parse_record(key):
-        return (key.namespace, record.release), str(_texts(value, "labels").get("status", ""))
+    if release := recorded_release(key):
+        return (key.namespace, release), str(_texts(value, "labels").get("status", ""))
     annotations = _texts(value, "annotations")
     if name := annotations.get("meta.helm.sh/release-name"):
         return (str(annotations.get("meta.helm.sh/release-namespace")), str(name)), ""

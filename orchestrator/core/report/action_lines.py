@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from os.path import commonprefix
 from typing import Any
 
 from orchestrator.core.objects.differences import HIDDEN_VALUE, FieldChange
-from orchestrator.core.objects.helm import parse_record
+from orchestrator.core.objects.helm import recorded_release
 from orchestrator.core.objects.resource_names import singular_name
 from orchestrator.core.replay.changes import ChangeVerb
 from orchestrator.core.report.changes import ActionChange, ActionEntry
@@ -51,7 +50,7 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     yield from _fit(f"{time}  {revisions},", _describe_author(action), gap=" ")
     records = []
     for change in action.changes:
-        if action.command and parse_record(change.key) and not change.diff:
+        if action.command and recorded_release(change.key) and not change.diff:
             records.append(change)
         else:
             yield from _change_lines(change, action)
@@ -132,9 +131,14 @@ def contrast_values(old: Json, new: Json) -> tuple[str, str]:
     texts = ["(none)" if value is None else value if is_plain else _as_json(value) for value in values]
     start = 0
     if max(map(len, texts)) > _MAX_VALUE_LENGTH:
-        same_length = len(commonprefix(texts))  # noqa: RUF071 - these are not paths
+        same_length = _common_length(texts[0], texts[1])
         start = same_length - _CONTEXT_LENGTH if same_length > 2 * _CONTEXT_LENGTH else 0
     return _excerpt(texts[0], start), _excerpt(texts[1], start)
+
+
+def _common_length(old: str, new: str) -> int:
+    shorter = min(len(old), len(new))
+    return next((index for index in range(shorter) if old[index] != new[index]), shorter)
 
 
 def _as_json(value: Json) -> str:

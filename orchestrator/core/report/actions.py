@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading, without_bookkeeping
-from orchestrator.core.objects.helm import VERB_BY_STATUS, parse_record
+from orchestrator.core.objects.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.replay.actions import Action
-from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
+from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.clocks import MAX_PAUSE_S
 from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.report.changes import ActionChange, ActionEntry
@@ -122,8 +122,8 @@ def _first_changes(action: Action, listed: Sequence[Edit]) -> Sequence[Edit]:
     """Helm's records are all kept, because they share one line."""
     if action.helm_record is None:
         return listed[:_MAX_CHANGES]
-    objects = [edit for edit in listed if not parse_record(edit.key)]
-    return objects[:_MAX_CHANGES] + [edit for edit in listed if parse_record(edit.key)]
+    objects = [edit for edit in listed if not recorded_release(edit.key)]
+    return objects[:_MAX_CHANGES] + [edit for edit in listed if recorded_release(edit.key)]
 
 
 def _helm_command(action: Action) -> str:
