@@ -30,7 +30,8 @@ def measure_dead_masters(real: RealCluster, laptop: Laptop) -> list[str]:
     real.wait(lambda: not real.ready(survivor), "the outage")
     refused_s = _time_check_without_waiting(real, laptop, dead)
     check_s, checked = _time(laptop, 4, "check", "-i", real.inventory)
-    restore_s, restore_waited_s = _time_restore(real, laptop, checked.next_step, dead)
+    suggestion = checked.out.rpartition("next: ")[2]
+    restore_s, restore_waited_s = _time_restore(real, laptop, suggestion, dead)
     real.wait(lambda: real.ready(survivor), "the API server")
     return [
         f"backup with one master off: {one_off_s - all_up_s:.1f} s more than {all_up_s:.1f} s",
