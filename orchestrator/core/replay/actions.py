@@ -71,7 +71,7 @@ class _HelmCommand:
             return is_superseding and edit.release == self.record.release
         if edit.release:
             return edit.release == self.record.release
-        return is_at_work and (_is_in_chart(edit, self.record) or self._probably_includes(edit))
+        return is_at_work and (self._probably_includes(edit) or _is_in_chart(edit, self.record))
 
     def _probably_includes(self, edit: Edit) -> bool:
         if edit.key.namespace not in ("", self.record.key.namespace):
@@ -81,7 +81,9 @@ class _HelmCommand:
         if edit.uid or not edit.verb.is_deletion:
             return False
         # The deleted value is unknown. An upgrade deletes what its chart lacks, right after its other writes.
-        return not self.record.chart if self.status == "uninstalling" else _is_within(self.action, edit, _PAUSE_S)
+        if self.status == "uninstalling":
+            return not self.record.read_chart()
+        return _is_within(self.action, edit, _PAUSE_S)
 
 
 @dataclass(slots=True)
@@ -193,8 +195,9 @@ class ActionFinder:
         """Return the Helm command that made the write. This also attributes its deletions."""
         if not edit.release:
             commands = [one for one in self._at_work.values() if _is_same_tool(edit, one.record) and one.includes(edit)]
-            naming = [one for one in commands if _is_in_chart(edit, one.record)]
-            return (naming or commands)[-1].action if commands else None
+            if len(commands) > 1:
+                commands = [one for one in commands if _is_in_chart(edit, one.record)] or commands
+            return commands[-1].action if commands else None
         command = self._by_release.get(edit.release)
         if command and not (_is_same_tool(edit, command.record) and command.includes(edit)):
             command = None
@@ -283,7 +286,7 @@ def _prepares(edit: Edit, record: Edit) -> bool:
 
 
 def _is_in_chart(edit: Edit, record: Edit) -> bool:
-    return any(member.matches(edit.key) for member in record.chart)
+    return any(member.matches(edit.key) for member in record.read_chart())
 
 
 def _is_within(action: Action, edit: Edit, seconds: float) -> bool:

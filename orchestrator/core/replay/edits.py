@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any
 
 from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
@@ -62,7 +62,7 @@ class Edit:
         owners: The UIDs of the object's owners.
         release: The namespace and the name of the Helm release that the object belongs to.
         release_status: If the object is Helm's record of that release, its status.
-        chart: If the object is the record of a Helm command at work, the objects that it names.
+        read_chart: For the record of a Helm command at work, returns the objects that it names. Few need this.
         is_hook: Whether the object is a Helm hook. A hook does not name its release.
     """
 
@@ -77,7 +77,7 @@ class Edit:
     owners: tuple[str, ...] = ()
     release: tuple[str, str] | None = None
     release_status: str = ""
-    chart: tuple[ChartObject, ...] = field(default=(), repr=False)
+    read_chart: Callable[[], tuple[ChartObject, ...]] = field(default=tuple, repr=False)
     is_hook: bool = False
 
     @property
@@ -145,7 +145,6 @@ def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: Obj
     if key.resource == "nodes" and before and after and not author.name:  # a removal records no author
         is_by_controller |= _without_automatic_taints(before) == _without_automatic_taints(after)
     release, status = _helm_release(key, value)
-    record = reader.read(write.value, write.key) if status in VERB_BY_STATUS else None
     return Edit(
         key,
         verb,
@@ -158,9 +157,13 @@ def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: Obj
         tuple(str(owner.get("uid")) for owner in references),
         release,
         status,
-        chart_objects(key, record) if record else (),
+        cache(partial(_read_chart, key, write, reader)) if status in VERB_BY_STATUS else tuple,
         HOOK_ANNOTATION in _texts(value, "annotations"),
     )
+
+
+def _read_chart(key: ObjectKey, write: LoggedWrite, reader: ObjectReader) -> tuple[ChartObject, ...]:
+    return chart_objects(key, reader.read(write.value, write.key) or {})
 
 
 def _is_new(value: Object | None, write: LoggedWrite) -> bool:
