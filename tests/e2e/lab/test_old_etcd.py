@@ -84,7 +84,7 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
     divergent = MASTERS[1].name
     change_value(lab, divergent, "after the restore")
     checked = laptop.run("check", "-i", story.inventory)
-    assert f"only {divergent} holds different data" in " ".join((checked.out + checked.err).split()), checked
+    assert f"On {divergent}, the data differs" in " ".join((checked.out + checked.err).split()), checked
     story.run("join", divergent, "--override", "member-healthy", *CONFIRM)
     story.assert_everywhere("after the restore")
 
