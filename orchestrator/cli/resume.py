@@ -101,6 +101,10 @@ def join(
         str, typer.Argument(help="Master whose etcd member is new or has failed.", autocompletion=complete.master_names)
     ],
     inventory: options.Inventory,
+    gone: Annotated[
+        list[str] | None,
+        typer.Option("--gone", metavar="MEMBER", help="The dead member that an empty machine replaces."),
+    ] = None,
     dry_run: options.DryRun = False,
     etcd: options.Etcd = None,
     override: options.Override = None,
@@ -114,11 +118,11 @@ def join(
     """Add one master's etcd to the running cluster.
 
     Use it for a master that is new, was left out of a restore, or has failed. The other members need a quorum, and
-    they keep serving.
+    they keep serving. On kubeadm, a new machine needs only the packages.
 
     Example: orchestrator join master-2 -i cluster.yml
     """
-    request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run)
+    request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run, tuple(gone or ()))
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, shows_steps=steps, confirm=confirm
     )

@@ -87,6 +87,9 @@ PROOF_WAIT_S = 600.0
 """Waiting for a restored member to respond on its peer port, so that its data can be verified. This covers the start of
 the container runtime and kubelet, and a restore of up to 8 GiB inside the pod."""
 
+KUBEADM_S = 900
+"""How long `kubeadm join` may take, and how long its token is valid."""
+
 RESTART_S = 30
 """The estimated time to stop and start a control plane. Three masters on two shared CPUs need about 20 s."""
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from orchestrator.app.diagnosis import diagnose_control_plane
 from orchestrator.app.restore.planning import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
+from orchestrator.app.restore.replacement import plan_replacement
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
@@ -50,12 +51,14 @@ class JoinRequest:
     overrides: frozenset[str]
     etcd: Path | None
     dry_run: bool
+    gone: tuple[str, ...] = ()
 
 
 async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPreview:
     session.inventory.master(request.host)  # refuses another name before the first login
     cluster = await session.cluster()
-    plan = await plan_join(cluster, request.host, request.overrides, request.etcd)
+    plan = await plan_replacement(cluster, request.host, request.gone, request.overrides)
+    plan = plan or await plan_join(cluster, request.host, request.overrides, request.etcd)
     if request.dry_run:
         return preview_plan(session, plan, suggest_variant("join", request.host))
     await confirm_plan(session, plan)

@@ -33,6 +33,7 @@ from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
+from orchestrator.core.plans.undo.replacement import is_replacement, plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
@@ -170,7 +171,7 @@ async def _plan_undo(
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     undone = loaded.plan
     _require_applicable(kind, loaded)
-    facts_by_host = await _observe_hosts(loaded.cluster, undone.kind)
+    facts_by_host = await _observe_hosts(loaded.cluster, undone)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     # Two competing runs may each have claimed some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
@@ -227,10 +228,10 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     return new_plan.model_copy(update={"lost": lost, "findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
-async def _observe_hosts(cluster: Cluster, kind: PlanKind) -> dict[str, HostFacts]:
+async def _observe_hosts(cluster: Cluster, undone: Plan) -> dict[str, HostFacts]:
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     observation = await cluster.observe(afresh=True)
-    if kind is PlanKind.PUT_BACK:  # the masters' configuration is expected to be faulty, or it would not be put back
+    if undone.kind is PlanKind.PUT_BACK or is_replacement(undone):  # such a run writes a missing configuration
         return observation.facts_by_host
     refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
     return observation.facts_by_host
@@ -259,7 +260,13 @@ async def _build_plan(
         if kind is PlanKind.FINISH and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is still open", suggest_command("resume", plan.run))
         return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
-    facts_by_host = with_planned_paths(facts_by_host, plan)
+    if kind is PlanKind.UNLOCK and is_replacement(plan):  # one master may have no data volume yet
+        planner: Callable[[UndoTarget], tuple[Phase, ...]] = plan_unlock_replacement
+        leftovers = {}
+    else:
+        planner = _PLANNERS[kind]
+        facts_by_host = with_planned_paths(facts_by_host, plan)
+        leftovers = await find_leftovers(cluster, plan.run, facts_by_host)
     undone = UndoTarget(
         plan=plan,
         inventory=cluster.inventory,
@@ -268,13 +275,13 @@ async def _build_plan(
         run=run,
         laptop=laptop_name(),
         records=state.records,
-        leftovers=await find_leftovers(cluster, plan.run, facts_by_host),
+        leftovers=leftovers,
         claims=state.claims,
         holds=state.holds,
         other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
     )
-    phases = drop_waits_without_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
+    phases = drop_waits_without_quorum(kind, cluster.inventory, planner(undone))
     undo = assemble_plan(
         cluster,
         kind,

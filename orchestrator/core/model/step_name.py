@@ -43,6 +43,9 @@ class StepName(StrEnum):
     STAGE_ETCD = "stage.etcd"  # provide an etcd binary for `join`
     STAGE_RESTORE = "stage.restore"  # restore the snapshot into a directory beside the live data
     STAGE_UNPACK = "stage.unpack"  # unpack the archive of `put-back`
+    STAGE_CREDENTIALS = "stage.credentials"  # pack the shared keys and a token for an empty machine
+    STAGE_INVITE = "stage.invite"  # make that token valid
+    STAGE_KUBEADM = "stage.kubeadm"  # install the keys, and run kubeadm's checks
     RESOLVE_HOSTS = "resolve.hosts"  # add the peers to the hosts file
     STOP_HOLD = "stop.hold"  # set the hold
     STOP_SEEDER = "stop.seeder"  # stop a service that updates the agent; the part is its unit
@@ -61,6 +64,10 @@ class StepName(StrEnum):
     COMMIT_PLACE = "commit.place"  # rename the restored data into place
     COMMIT_MEMBERS = "commit.members"  # remove a member from the cluster, and add it as a new member
     COMMIT_JOIN = "commit.join"  # run a temporary etcd that joins and copies the cluster's data
+    COMMIT_RETIRE = "commit.retire"  # remove a dead member; the part is a serial number
+    COMMIT_NODES = "commit.nodes"  # delete the dead masters' Nodes
+    COMMIT_INVITE = "commit.invite"  # renew stage.invite
+    COMMIT_KUBEADM = "commit.kubeadm"  # run `kubeadm join`
     COMMIT_REINIT = "commit.reinit"  # tell the agent's etcd pod to delete its data and rejoin
     COMMIT_SET_TIMER = "commit.set-timer"  # install the timers of scheduled backups
     COMMIT_END_TIMER = "commit.end-timer"  # remove the timers of scheduled backups
@@ -77,6 +84,9 @@ class StepName(StrEnum):
     START_ADMIT = "start.admit"  # move etcd's manifest back
     START_SERVICES = "start.services"  # start the systemd units that run etcd
     START_PROMOTE = "start.promote"  # promote a learner; runs on a healthy master, not on the master that joins
+    START_REVOKE = "start.revoke"  # undo stage.invite
+    START_DISMISS = "start.dismiss"  # remove the learner that commit.kubeadm has added
+    START_VACATE = "start.vacate"  # rename the files that commit.kubeadm has written
     START_ANSWERS = "start.answers"  # wait until the member responds on its peer port
     START_DISARM = "start.disarm"  # rename a restore.db that is left after the restore
     API_LIFT = "api.lift"  # like start.lift, for a host that starts only in the api phase
@@ -95,6 +105,7 @@ class StepName(StrEnum):
     RELEASE_HOSTS = "release.hosts"  # remove the run's lines from the hosts file
     RELEASE_UNSTAGE = "release.unstage"  # delete the files of the stage phase
     RELEASE_UNJOIN = "release.unjoin"  # delete the temporary files of an unfinished `join`
+    RELEASE_CREDENTIALS = "release.credentials"  # delete the files of stage.credentials
     RELEASE_REMOVE = "release.remove"  # delete one path that a run has left; the part is a serial number
     RELEASE_UNKEEP = "release.unkeep"  # delete the old data that the keep phase set aside
     RELEASE_OLD_FILES = "release.old-files"  # delete the files that commit.files set aside

@@ -184,6 +184,8 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
         return suggest_command("check", without=absent_hosts(plan))
     if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
         return suggest_command("join", plan.inventory.left_out[0].name)
+    if plan.inventory.left_out and plan.kind is PlanKind.JOIN:  # the next master may need a repair or a new machine
+        return suggest_command("check", gone=None)
     return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
 
 

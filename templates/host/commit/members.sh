@@ -30,13 +30,6 @@ is_added() { # Succeeds if an unstarted member has PEER_URL.
     case $members$newline in *" - $peer_url$newline"*) return 0 ;; esac # a line that ends with `- PEER_URL`
     return 1
 }
-remove_member() { # ID
-    if [ -z "$etcdctl" ]; then
-        gateway remove "{\"ID\":\"$1\"}"
-    else
-        run_etcdctl member remove "$(printf %x "$1")"
-    fi
-}
 add_member() {
     urls=${peer_urls:-$peer_url}
     if [ -z "$etcdctl" ]; then

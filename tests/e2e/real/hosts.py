@@ -124,7 +124,7 @@ class Machines:
         self._set_cpu_weight()
         bridge = f"com.docker.network.bridge.name=br-{self.name}"
         run(["docker", "network", "create", "--subnet", f"{self.subnet}.0/24", "--opt", bridge, self.name])
-        each(self.hosts.all, lambda host: self._create(host, keys, programs(host)))
+        each(self.hosts.all, lambda host: self.create(host, keys, programs(host)))
         each(self.hosts.all, lambda host: self._wait_booted(host.name))
 
     def down(self) -> None:
@@ -143,7 +143,7 @@ class Machines:
             if path.is_file():
                 path.unlink()
 
-    def _create(self, host: Host, keys: Keys, programs: Mapping[str, Path]) -> None:
+    def create(self, host: Host, keys: Keys, programs: Mapping[str, Path]) -> None:
         tar = Archive()
         login_files(tar, host.name, keys)
         run([

@@ -46,7 +46,8 @@ def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[
         join.run(host, "join")
     log_progress("kubeadm join on the workers")
     each(hosts.workers, lambda host: join.run(host, "join"))
-    each(others, lambda host: _use_own_api(machines, host))
+    # No master depends on the first, as with a balancer.
+    each(others, lambda host: point_endpoint(machines, host.name, host.name))
 
 
 def import_images(machines: Machines, host: Host, images: Path) -> None:
@@ -56,11 +57,11 @@ def import_images(machines: Machines, host: Host, images: Path) -> None:
     machines.exec(host.name, load, images.read_bytes())
 
 
-def _use_own_api(machines: Machines, host: Host) -> None:
-    """Point the endpoint at the master's own API server, so no master depends on the first, as with a balancer."""
-    address = machines.addresses[host.name]
+def point_endpoint(machines: Machines, host: str, server: str) -> None:
+    """Make the endpoint's name resolve to ``server`` on the host."""
+    address = machines.addresses[server]
     line = f"s/^.*[[:space:]]{ENDPOINT}$/{address} {ENDPOINT}/"
-    machines.shell(host.name, f"sed '{line}' /etc/hosts >/tmp/hosts && cat /tmp/hosts >/etc/hosts && rm /tmp/hosts")
+    machines.shell(host, f"sed '{line}' /etc/hosts >/tmp/hosts && cat /tmp/hosts >/etc/hosts && rm /tmp/hosts")
 
 
 def kubelet_configuration(versions: Versions) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from orchestrator.core.model.plan import Order, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
-from orchestrator.core.plans.master import Machine, Master
+from orchestrator.core.plans.master import Machine, Master, RunHost
 from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
@@ -48,7 +48,7 @@ def refuse_left_out_with_data(target: UndoTarget) -> None:
 # --- phases -----------------------------------------------------------------------------------------------
 
 
-def undo_claim_phase(target: UndoTarget, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
+def undo_claim_phase(target: UndoTarget, masters: Sequence[RunHost], *, takes_over: bool = True) -> Phase:
     """Return the phase that claims the masters, in the same order on every operator's machine.
 
     With ``takes_over``, the new claims replace those of the target run.
@@ -198,7 +198,7 @@ def removal_step(owner_run: str, master: Master, name: str, title: str, *paths: 
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)
 
 
-def undo_release_step(master: Master) -> Step:
+def undo_release_step(master: RunHost) -> Step:
     """Return the step with which an undo releases a host.
 
     The step's name differs from that of a restore's release step. That step also runs if the claim phase fails, but an

@@ -25,3 +25,10 @@ members_json() { # Prints a line of JSON for each member, with a decimal id.
 member_ids() { # Prints the id in each line of members_json.
     sed 's/.*"ID":"*\([0-9]*\).*/\1/'
 }
+remove_member() { # ID
+    if [ -z "$etcdctl" ]; then
+        gateway remove "{\"ID\":\"$1\"}"
+    else
+        run_etcdctl member remove "$(printf %x "$1")"
+    fi
+}

@@ -1,0 +1,147 @@
+"""Plan the `join` of an empty machine, which kubeadm sets up."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+
+from orchestrator.app.restore.relay_links import discover_relay_links
+from orchestrator.app.session import refusals
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.ids import laptop_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.core.checks.join import healthy_peers
+from orchestrator.core.checks.replacement import check_replacement, unexplained_members
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.replacement import (
+    KubeadmCluster,
+    KubeadmMachine,
+    Replacement,
+    can_sponsor,
+    generated_paths,
+    is_empty,
+    kubectl_values,
+    runtime_socket,
+)
+from orchestrator.core.hosts.start_requirements import format_requirements
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
+from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.replacement import ReplacementPlanner, describe_removals
+from orchestrator.core.plans.summary import COPY_BYTES_PER_S
+from orchestrator.core.text import printable
+from orchestrator.core.timeouts import RESTART_S
+from orchestrator.distros.kubeadm_facts import read_cluster, read_machine
+from orchestrator.errors import RefusedError, suggest_command, suggest_variant
+from orchestrator.reasons import reason_for
+
+
+async def plan_replacement(
+    cluster: Cluster, host: str, gone: Collection[str], overrides: frozenset[str]
+) -> Plan | None:
+    """Return the plan, or None if kubeadm has nothing to set up. Raises OrchestratorError if a check blocks."""
+    masters = [master.name for master in cluster.inventory.masters]
+    observation = await cluster.observe(masters, all_must_answer=False)
+    observed = observation.facts_by_host
+    peers = {name: observed[name] for name in healthy_peers(observed, host)}
+    if host not in observed or not is_empty(observed[host]) or not any(map(can_sponsor, peers.values())):
+        return None
+    refusals.refuse_claimed(observation)
+    cluster = cluster.leave_out([name for name in masters if name not in (host, *peers)])
+    cluster.reporter.note(f"{host} is empty: checking what kubeadm needs")
+    new = await _examine(cluster, observed[host], peers, gone)
+    findings = _check(cluster, new, peers, overrides)
+    run = new_run_id(cluster.clock)
+    healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
+    planner = ReplacementPlanner(new, healthy, cluster.distro, laptop_name(), "kubeadm-preflight" in overrides)
+    facts_by_host = {**peers, host: new.expected_facts}
+    return assemble_plan(
+        cluster,
+        PlanKind.JOIN,
+        run,
+        facts_by_host,
+        planner.phases(),
+        no_outage_estimate(2 * RESTART_S + new.sponsor.volume.database_bytes // COPY_BYTES_PER_S),
+        relay=await discover_relay_links(cluster, facts_by_host),
+        overrides=tuple(sorted(overrides)),
+        findings=findings,
+        lost=describe_removals(new),
+    )
+
+
+def _check(
+    cluster: Cluster, new: Replacement, peers: Mapping[str, HostFacts], overrides: frozenset[str]
+) -> tuple[Finding, ...]:
+    findings = [apply_overrides(finding, overrides) for finding in check_replacement(new, cluster.inventory, peers)]
+    try:
+        refusals.refuse_blocked(findings)
+    except RefusedError as error:
+        if unexplained := unexplained_members(new, cluster.inventory):
+            error.next_step = suggest_variant("join", new.host.name, gone=unexplained)
+        raise
+    return sort_findings(findings)
+
+
+async def _examine(
+    cluster: Cluster, facts: HostFacts, peers: Mapping[str, HostFacts], gone: Collection[str]
+) -> Replacement:
+    sponsor = max(filter(can_sponsor, peers.values()), key=lambda peer: peer.api.port in peer.machine.listens)
+    kubeadm = await _query_cluster(cluster, sponsor)
+    machine, sponsor_machine, has_images = await asyncio.gather(
+        _query_machine(cluster, facts, sponsor, kubeadm),
+        _query_machine(cluster, sponsor, sponsor, kubeadm),
+        _has_images(cluster, facts.host, sponsor),
+    )
+    host = cluster.inventory.host(facts.host)
+    return Replacement(host, facts, machine, sponsor, sponsor_machine, kubeadm, gone, has_images)
+
+
+async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster:
+    assert sponsor.member.config is not None and sponsor.member.live is not None
+    tls = sponsor.member.config.peer_tls
+    values: ScriptValues = {
+        **kubectl_values(cluster.inventory.host(sponsor.host), sponsor),
+        "peer_ca": tls.ca,
+        "peer_cert": tls.cert,
+        "peer_key": tls.key,
+        "urls": tuple(url for urls in sponsor.member.live.members.values() for url in urls),
+    }
+    facts = await _query(cluster, sponsor.host, Script(file="observe/kubeadm_cluster.sh", values=values))
+    try:
+        return read_cluster(facts, sponsor.api.port)
+    except ValueError as error:
+        raise RefusedError(f"cannot use the ConfigMap kubeadm-config: {reason_for(error, 'it is damaged')}") from error
+
+
+async def _query_machine(
+    cluster: Cluster, facts: HostFacts, sponsor: HostFacts, kubeadm: KubeadmCluster
+) -> KubeadmMachine:
+    needed = (path for pod in sponsor.pods if pod.component for path in pod.files)
+    values: ScriptValues = {
+        "endpoint": kubeadm.endpoint,
+        "endpoint_host": url_host(f"https://{kubeadm.endpoint}"),
+        "socket": runtime_socket(facts, sponsor),
+        "paths": (*kubeadm.shared_paths, *generated_paths(kubeadm.pki, f"{kubeadm.data}/member"), *needed),
+    }
+    return read_machine(await _query(cluster, facts.host, Script(file="observe/kubeadm_machine.sh", values=values)))
+
+
+async def _has_images(cluster: Cluster, host: str, sponsor: HostFacts) -> bool:
+    """Ask the machine for the images of the sponsor's control plane."""
+    pods = tuple(pod for pod in sponsor.pods if pod.component)
+    values: ScriptValues = {"needs": format_requirements(pods), "runtime": sponsor.kubelet.runtime, "shared": ()}
+    facts = await _query(cluster, host, Script(file="observe/needs.sh", values=values))
+    needs = cluster.distro.read_volume(HostFacts(host, pods=pods), facts).needs
+    return not (needs.missing_images or needs.unknown_images)
+
+
+async def _query(cluster: Cluster, host: str, script: Script) -> dict[str, str]:
+    output = await cluster.query(host, script)
+    if output.exit_code != 0:
+        reason = output.detail or output.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise RefusedError(f"{host}: cannot check what kubeadm needs: {printable(reason)}", suggest_command("check"))
+    return parse_facts(output.text)

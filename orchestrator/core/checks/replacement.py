@@ -1,0 +1,175 @@
+"""Checks for a `join` in which kubeadm sets up an empty machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from orchestrator.core.checks.hosts import check_host_usable
+from orchestrator.core.checks.join import check_join
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.replacement import Replacement, api_server_flags, generated_paths
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.text import join_names, printable
+
+_OLDEST_MINOR = 22
+"""The first kubeadm that reads the configuration format v1beta3."""
+_DEFAULT_FLAG_PREFIXES = (
+    *("advertise-address", "allow-privileged", "authorization-mode", "client-ca-file", "enable-admission-plugins"),
+    *("enable-bootstrap-token-auth", "etcd-cafile", "etcd-certfile", "etcd-keyfile", "etcd-servers", "kubelet-client-"),
+    *("kubelet-preferred-address-types", "proxy-client-", "requestheader-", "secure-port", "service-account-issuer"),
+    *("service-account-key-file", "service-account-signing-key-file", "service-cluster-ip-range", "tls-cert-file"),
+    "tls-private-key-file",
+)
+"""The flags that kubeadm gives every API server (kubeadm, app/phases/controlplane/manifests.go)."""
+
+
+def check_replacement(new: Replacement, inventory: Inventory, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """``peers`` are the masters that have a quorum."""
+    yield from _check_old_machines(new, inventory)
+    yield from _check_quorum(new, inventory, peers)
+    yield from _check_endpoint(new)
+    yield from _check_packages(new)
+    yield from _check_files(new)
+    yield from _check_manifests(new)
+    for name, facts in {**peers, new.host.name: new.facts}.items():
+        yield from check_host_usable(inventory.host(name), facts)
+
+
+def unexplained_members(new: Replacement, inventory: Inventory) -> list[str]:
+    """Return the dead members that belong to no host of the inventory, and that `--gone` does not name."""
+    others = (host for host in inventory.hosts if host.name != new.host.name)
+    known = {name for host in others for name in (host.name, host.node, host.address)}.union(new.old_members)
+    return [
+        key
+        for key, urls in new.live.members.items()
+        if known.isdisjoint((key, *map(url_host, urls))) and new.cluster.answering.isdisjoint(urls)
+    ]
+
+
+def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Finding]:
+    """Block unless everything that the run would remove is of a dead master."""
+    name = new.host.name
+    remedy = "check --gone and the new machine's name (`node:` in the inventory)"
+    for key, url in new.old_members.items():
+        if url in new.cluster.answering:
+            what = printable(f"it would replace the member {key}, which still responds at {url}")
+            yield block("members", name, what, f"power that machine off, or {remedy}")
+    in_use = {host.node for host in (*inventory.masters, *inventory.workers) if host.name != name}
+    for node in new.old_nodes:
+        is_own = node == new.node and node in (new.host.name, new.host.node)
+        if node in in_use or not (is_own or node in new.cluster.master_nodes):
+            yield block("members", name, f"the Node {printable(node)} is not that of a dead master", remedy)
+    for unknown in sorted(set(new.gone) - {*new.old_members, *new.old_members.values(), *new.old_nodes}):
+        yield warn("old-members", "", f"no member or Node is named {printable(unknown)}", "check --gone")
+
+
+def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    if unexplained := unexplained_members(new, inventory):
+        what = printable(f"etcd lists {join_names(unexplained)}, which is down and not in the inventory")
+        yield block("unknown-member", "", what, "if it is gone for good, name it with --gone")
+        return
+    remaining = {name: _without_old_members(facts, new) for name, facts in peers.items()}
+    yield from check_join({**remaining, new.host.name: new.expected_facts}, new.host.name, aided=False)
+    if len(peers) == 1 and not new.cluster.adds_learner:
+        yield block(
+            "join-votes",
+            "",
+            "kubeadm adds the second member with a vote: etcd has no quorum until it runs, and none if it fails",
+            "from 1.27 on, enable the feature gate EtcdLearnerMode in kubeadm-config; "
+            "otherwise take a backup, and add --override join-votes",
+            can_override=True,
+        )
+
+
+def _without_old_members(facts: HostFacts, new: Replacement) -> HostFacts:
+    live = facts.member.live
+    assert live is not None
+    members = {key: urls for key, urls in live.members.items() if key not in new.old_members}
+    return replace(facts, member=replace(facts.member, live=replace(live, members=members)))
+
+
+def _check_endpoint(new: Replacement) -> Iterator[Finding]:
+    endpoint = new.cluster.endpoint
+    change = (
+        "set a new controlPlaneEndpoint in kubeadm-config, cluster-info, the API servers' certificates and kubeconfigs"
+    )
+    if not endpoint:
+        yield block("api-endpoint", "", "kubeadm adds no master to a cluster without an endpoint", change)
+        return
+    dead = {new.address, *map(url_host, new.old_members.values())}
+    for name, machine, report in ((new.host.name, new.machine, block), (new.sponsor.host, new.sponsor_machine, warn)):
+        if machine.reaches_endpoint:
+            continue
+        what = f"the control plane's endpoint {endpoint} does not respond"
+        if own := sorted(machine.endpoint_addresses & dead):
+            what += f": {printable(own[0])} was the dead machine's own address"
+        remedy = f"make it lead to {new.sponsor.host} (DNS, hosts file, balancer or forwarding), or {change}"
+        yield report("api-endpoint", name, what, remedy)
+
+
+def _check_packages(new: Replacement) -> Iterator[Finding]:
+    name = new.host.name
+    wanted = new.cluster.minor
+    if wanted < _OLDEST_MINOR:
+        yield block("tools", name, f"kubeadm 1.{wanted} is too old to be run by `join`", "run `kubeadm join` yourself")
+    for program in ("kubeadm", "kubelet"):
+        minor = new.machine.minors.get(program)
+        if minor != wanted:
+            what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"
+            yield block("tools", name, what, f"install the cluster's version, 1.{wanted}")
+    for check, text in new.machine.objections.items():
+        what = printable(f"kubeadm objects ({check}): {text}")
+        if check in new.sponsor_machine.objections and not check.startswith("Port-"):
+            yield warn("kubeadm-preflight", name, what, f"ignored, because {new.sponsor.host} runs with the same fault")
+        else:
+            remedy = "correct that; otherwise: --override kubeadm-preflight"
+            yield block("kubeadm-preflight", name, what, remedy, can_override=True)
+
+
+def _check_files(new: Replacement) -> Iterator[Finding]:
+    name = new.host.name
+    sponsor = new.sponsor.host
+    present = new.machine.paths
+    model = new.sponsor_machine.paths
+    shared = new.cluster.shared_paths
+    generated = generated_paths(new.cluster.pki, new.etcd.member_path)
+    foreign = [path for path in shared if path in present and present[path] != model.get(path)]
+    if leftovers := [*(path for path in generated if path in present), *foreign]:
+        what = printable(f"it has files of an earlier installation: {', '.join(leftovers)}")
+        yield block("not-empty", name, what, "move them away, or put its manifests back")
+    if absent := [path for path in shared if path not in model]:
+        what = printable(f"kubeadm cannot issue certificates without {join_names(absent)}")
+        yield block("missing-file", sponsor, what, "with an external CA, run `kubeadm join` yourself")
+    needed = {path: pod.component for pod in new.sponsor.pods if pod.component for path in pod.files}
+    extras = sorted(needed.keys() - {*shared, *generated})
+    if missing := [f"{path} ({needed[path]})" for path in extras if path not in present]:
+        what = printable(f"kubeadm does not bring what the control plane needs: {', '.join(missing)}")
+        yield block("missing-file", name, what, f"copy that from {sponsor}", can_override=True)
+    encryption = new.sponsor.api.encryption
+    if encryption in present and present[encryption] != model.get(encryption):
+        what = f"{printable(encryption)} differs from that of {sponsor}: Secrets may be unreadable"
+        yield block("encryption-differs", name, what, f"copy it from {sponsor}", can_override=True)
+
+
+def _check_manifests(new: Replacement) -> Iterator[Finding]:
+    """Report what was added to the sponsor's static pods behind kubeadm's back."""
+    name = new.host.name
+    sponsor = new.sponsor.host
+    present = {pod.file for pod in new.facts.pods}
+    for pod in new.sponsor.pods:
+        if not pod.component and pod.file not in present:
+            what = f"kubeadm does not bring {printable(pod.path)}, which {sponsor} runs"
+            yield warn("static-pod-missing", name, what, "if every master needs it, copy and adapt it")
+    flags = sorted(api_server_flags(new.sponsor).keys() - new.cluster.api_flags)
+    if edits := [f"--{flag}" for flag in flags if not flag.startswith(_DEFAULT_FLAG_PREFIXES)]:
+        yield block(
+            "kubeadm-config",
+            name,
+            printable(f"its API server would lack flags that {sponsor} has only in its manifest: {', '.join(edits)}"),
+            "add them to apiServer.extraArgs, and their mounts to extraVolumes: "
+            "kubectl -n kube-system edit configmap kubeadm-config; otherwise: --override kubeadm-config",
+            can_override=True,
+        )

@@ -1,0 +1,41 @@
+"""Replace a kubeadm master by a machine that has only the packages, and judge its join."""
+
+from __future__ import annotations
+
+import asyncssh
+
+from tests.e2e.lab.commands import run
+from tests.e2e.lab.hosts import Host, Keys
+from tests.e2e.real.build import programs
+from tests.e2e.real.cluster import RealCluster
+from tests.e2e.real.images import pod_images
+from tests.e2e.real.kubeadm import import_images
+
+
+def reinstall(real: RealCluster, host: Host) -> None:
+    """Destroy the host, and boot an empty one with a new host key."""
+    machines = real.machines
+    built = programs(real.versions)
+    keys = Keys(
+        login=asyncssh.read_private_key(real.folder / "id_ed25519"),
+        host_keys={host.name: asyncssh.generate_private_key("ssh-ed25519")},
+    )
+    run(["docker", "rm", "--force", "--volumes", machines.container(host.name)])
+    machines.create(host, keys, {f"/usr/bin/{name}": built[name] for name in ("kubelet", "kubeadm", "kubectl")})
+    machines.wake(host.name)
+    import_images(machines, host, pod_images(real.versions, built))
+
+
+def trust_host_key(real: RealCluster, host: str) -> None:
+    known_hosts = real.folder / "known_hosts"
+    address = real.machines.addresses[host]
+    others = [line for line in known_hosts.read_text().splitlines() if line.split()[0] != address]
+    key = real.machines.read(host, "/etc/ssh/ssh_host_ed25519_key.pub").decode()
+    known_hosts.write_text("\n".join((*others, f"{address} {key}")))
+
+
+def assert_all_masters_vote(real: RealCluster) -> None:
+    members = real.etcdctl("member", "list")["members"]
+    assert sorted(member["name"] for member in members) == [host.name for host in real.hosts.masters]
+    assert not any(member.get("isLearner") for member in members)
+    real.wait_healthy()
