@@ -24,12 +24,7 @@ KUBEADM = Distro(
     PodOrUnitEtcd(),
     StaticPodControlPlane(),
     renewal=("kubeadm", "certs", "renew", "all"),
-    new_master_instructions=(
-        "a new machine joins by kubeadm. Delete its old Node; then run this on {other} as root, and the "
-        "command "
-        'that it prints on {new}: kubeadm token create --print-join-command --certificate-key "$(kubeadm init phase '
-        'upload-certs --upload-certs | tail -n 1)"'
-    ),
+    new_master_instructions="let the installer that has set up {other} add {new}",
 )
 SYSTEMD = Distro(
     SystemdEtcd(),

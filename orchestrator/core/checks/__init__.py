@@ -34,6 +34,7 @@ from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snap
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
 from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_disk_space
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.replacement import is_empty
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -101,7 +102,8 @@ def _check_each_host(
         if facts := facts_by_host.get(host.name):
             yield from facts.faults
             yield from check_host_usable(host, facts)
-            yield from check_kubelet_and_runtime(host, facts)
+            if not is_empty(facts):  # kubelet cannot stay up before it is configured
+                yield from check_kubelet_and_runtime(host, facts)
             yield from facts.unmet_prerequisites
             yield from check_unknown_api_server(host, facts)
             yield from check_data_volume(host, facts, method)

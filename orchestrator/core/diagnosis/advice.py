@@ -13,6 +13,7 @@ from orchestrator.core.diagnosis.state import ClusterState, Source, SourceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, decide
 from orchestrator.core.diagnosis.wording import describe
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.replacement import can_sponsor
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.text import shell_line
@@ -48,6 +49,10 @@ def diagnose(clues: Clues, findings: Sequence[Finding] = ()) -> Diagnosis:
     state = assemble_state(clues)
     verdict = decide(state)
     sentences = describe(state, verdict)
+    if successor := _successor(verdict, state, clues):
+        (old,) = verdict.hosts
+        advice = f"If {successor} replaces {old}, `join` removes that member and sets the machine up."
+        return Diagnosis(state, verdict, (*sentences[:-1], advice), suggest_command("join", successor, gone=[old]))
     step = _command(verdict, state, clues)
     choices = tuple(_choices(verdict, state, clues))
     source = (verdict.if_lost or verdict).source
@@ -59,6 +64,16 @@ def diagnose(clues: Clues, findings: Sequence[Finding] = ()) -> Diagnosis:
         sentences += ("etcd's authentication must be off for that. Enable it again afterwards.",)
         return Diagnosis(state, verdict, sentences, None, (("first", disable), ("then", step)))
     return Diagnosis(state, verdict, sentences, step, choices)
+
+
+def _successor(verdict: Verdict, state: ClusterState, clues: Clues) -> str:
+    """Return an empty machine with which kubeadm can replace the dead member that the verdict is about, if any."""
+    if verdict.step not in (Question.WHICH_HOST, Remedy.REMOVE_MEMBER) or len(verdict.hosts) > 1:
+        return ""
+    old = state.member(verdict.hosts[0])
+    if old.in_inventory or old.running or not any(map(can_sponsor, clues.masters.values())):
+        return ""
+    return next((member.host for member in state.members if member.is_empty and not member.is_listed), "")
 
 
 def _disable_authentication(state: ClusterState, clues: Clues) -> NextStep | None:

@@ -29,8 +29,19 @@ def with_remedy(findings: Sequence[Finding], diagnosis: Diagnosis) -> tuple[Find
     remedy = "" if state.open_run else " ".join(sentences)
     return tuple(
         finding.model_copy(update={"remedy": finding.remedy or remedy}) if finding is first else finding
-        for finding in findings
+        for finding in _with_empty_machines(findings, state)
     )
+
+
+def _with_empty_machines(findings: Sequence[Finding], state: ClusterState) -> Iterator[Finding]:
+    """Say that a machine is empty, where the checks suspect a misplaced manifest."""
+    empty = {member.host for member in state.members if member.is_empty}
+    for finding in findings:
+        if finding.host not in empty or finding.name not in ("manifest", "static-pod-missing"):
+            yield finding
+        elif finding.name == "manifest":
+            remedy = "`join` it while the others have a quorum" if len(empty) < len(state.members) else "see `put-back`"
+            yield finding.model_copy(update={"what": "this machine is not set up as a master", "remedy": remedy})
 
 
 def cause_findings(state: ClusterState) -> Iterator[Finding]:

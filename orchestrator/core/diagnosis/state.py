@@ -97,6 +97,11 @@ class Member:
         return self.is_lost or self.data not in (Data.SOUND, Data.UNKNOWN)
 
     @property
+    def is_empty(self) -> bool:
+        """Whether its machine has neither settings nor data of etcd."""
+        return self.configured is False and self.data is Data.ABSENT
+
+    @property
     def is_listed(self) -> bool:
         return self.votes or self.is_learner
 

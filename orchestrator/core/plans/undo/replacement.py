@@ -67,10 +67,11 @@ def _emptying_steps(target: UndoTarget) -> Iterator[Step]:
         yield script_step(
             StepName.START_VACATE,
             RunHost(host, target.run),
-            "rename the files that kubeadm has written, and stop kubelet",
+            "stop its control plane, and rename the files that kubeadm has written",
             {
                 "undone": target.plan.run,
                 "kubelet": service_name(host.units.kubelet),
+                "member": planned.member_path,
                 "paths": generated_paths(str(staging.values["pki"]), planned.member_path),
             },
             timeout_s=timeouts.STOP_UNIT_S,
