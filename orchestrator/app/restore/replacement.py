@@ -36,6 +36,7 @@ from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.distros.kubeadm_facts import read_cluster, read_machine
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import RefusedError, suggest_command, suggest_variant
 from orchestrator.reasons import reason_for
 
@@ -45,7 +46,7 @@ async def plan_replacement(
 ) -> Plan | None:
     """Return the plan, or None if kubeadm has nothing to set up. Raises OrchestratorError if a check blocks."""
     masters = [master.name for master in cluster.inventory.masters]
-    observation = await cluster.observe(masters, all_must_answer=False)
+    observation = await _observe(cluster, masters, host)
     observed = observation.facts_by_host
     peers = {name: observed[name] for name in healthy_peers(observed, host)}
     if host not in observed or not is_empty(observed[host]) or not any(map(can_sponsor, peers.values())):
@@ -71,6 +72,15 @@ async def plan_replacement(
         findings=findings,
         lost=describe_removals(new),
     )
+
+
+async def _observe(cluster: Cluster, masters: Collection[str], host: str) -> Observation:
+    """Gather the masters' facts. Do without a silent master only if etcd has no member that could be on it."""
+    observation = await cluster.observe(masters, all_must_answer=False, optional=set(masters) - {host})
+    peers = [observation.facts_by_host[name].member for name in healthy_peers(observation.facts_by_host, host)]
+    if peers and all(peer.live and len(peer.live.members) == len(peers) for peer in peers):
+        return observation
+    return await cluster.observe(masters, all_must_answer=False)
 
 
 def _check(

@@ -122,7 +122,7 @@ async def plan_undo(
     if kind is PlanKind.ROLLBACK and candidates:
         return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
     for past in candidates:
-        if not past.finished_by:
+        if not past.finished_by and not is_replacement(past.plan):  # an empty machine had no data to keep
             _refuse_ambiguous_choice(kind, history, past)
             with suppress(NothingLeftError):
                 return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)

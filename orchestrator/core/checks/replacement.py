@@ -62,6 +62,9 @@ def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Find
         is_own = node == new.node and node in (new.host.name, new.host.node)
         if node in in_use or not (is_own or node in new.cluster.master_nodes):
             yield block("members", name, f"the Node {printable(node)} is not that of a dead master", remedy)
+    for node in sorted(new.cluster.master_nodes - {*new.old_nodes, *(host.node for host in inventory.hosts)}):
+        what = f"the Node {printable(node)} is of no host in the inventory, and stays"
+        yield warn("old-members", "", what, "if it is gone for good, name it with --gone")
     for unknown in sorted(set(new.gone) - {*new.old_members, *new.old_members.values(), *new.old_nodes}):
         yield warn("old-members", "", f"no member or Node is named {printable(unknown)}", "check --gone")
 

@@ -311,7 +311,7 @@ def test_any_etcd_and_control_plane_can_be_combined() -> None:
 
 
 def test_every_distribution_has_new_master_instructions() -> None:
-    words = {"kublr": "let Kublr set up", "kubeadm": "kubeadm token create --print-join-command", "systemd": "its unit"}
+    words = {"kublr": "let Kublr set up", "kubeadm": "the installer", "systemd": "its unit"}
     assert [name for name, word in words.items() if word in DISTROS[name].new_master_instructions] == list(DISTROS)
 
 

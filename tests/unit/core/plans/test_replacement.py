@@ -1,0 +1,147 @@
+"""`join` on an empty kubeadm machine: what blocks it, what it removes, and how it is given up."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.replacement import check_replacement
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.findings import with_remedy
+from orchestrator.core.hosts.host_facts import Claim, HostFacts, MachineFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine, Replacement
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.outcome import ActionRecord, ActionState
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.replacement import ReplacementPlanner
+from orchestrator.core.plans.summary import binding_facts
+from orchestrator.core.plans.undo.replacement import plan_unlock_replacement
+from orchestrator.core.plans.undo.target import UndoTarget
+from orchestrator.core.scripts import host_calls
+from orchestrator.distros import KUBEADM
+from orchestrator.distros.common import config_fault
+from orchestrator.distros.kubeadm_facts import read_cluster
+from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, scripts
+from tests.support.clues import clues
+from tests.support.next_steps import render_after
+
+INVENTORY = inventory(2)
+HOST = INVENTORY.host("master-2")
+URL = f"https://{HOST.address}:2380"
+OTHER_URL = "https://10.20.0.99:2380"
+ENCRYPTION = "/etc/kubernetes/encryption.yaml"
+API_SERVER = StaticPod(
+    "kube-apiserver.yaml",
+    ControlPlaneComponent.API_SERVER,
+    flags=(("encryption-provider-config", ENCRYPTION),),
+    files=(ENCRYPTION, "/etc/kubernetes/pki/apiserver.crt"),
+)
+CLUSTER = KubeadmCluster(34, "cp:6443", api_flags=frozenset({"encryption-provider-config"}))
+MACHINE = KubeadmMachine({"kubeadm": 34, "kubelet": 34}, reaches_endpoint=True, paths={ENCRYPTION: "a"})
+
+
+def replacement(listed=None, *, learners=(), gone=(), alive=(), cluster=None, **machine):
+    sponsor = masters(1, quorum=True)["master-1"]
+    members = sponsor.member.live.members | {name: (url,) for name, url in (listed or {}).items()}
+    live = replace(sponsor.member.live, members=members, ids=dict.fromkeys(members, "a1"), learners=frozenset(learners))
+    pods = (API_SERVER, StaticPod("etcd.yaml", ControlPlaneComponent.ETCD), StaticPod("kube-vip.yaml"))
+    return Replacement(
+        HOST,
+        HostFacts(HOST.name, MachineFacts(own_addresses=frozenset({"172.17.0.1", HOST.address}))),
+        replace(MACHINE, **machine),
+        altered(sponsor, live=live, pods=pods, encryption=ENCRYPTION, renewal=KUBEADM.renewal),
+        replace(
+            MACHINE,
+            paths=dict.fromkeys((ENCRYPTION, *CLUSTER.shared_paths), "a"),
+            objections={"Swap": "on", "Port-10250": "in use"},
+        ),
+        replace(CLUSTER, answering={sponsor.member.config.peer_url, *alive}, **cluster or {}),
+        gone,
+    )
+
+
+def findings(new):
+    return list(check_replacement(new, INVENTORY, {"master-1": new.sponsor}))
+
+
+def phases(new):
+    peers = build_masters(inventory(1), {"master-1": new.sponsor}, RUN)
+    return ReplacementPlanner(new, peers, KUBEADM, LAPTOP).phases()
+
+
+def step_names(planned):
+    for call in host_calls(planned):
+        if isinstance(call, Script):
+            call.command(scripts()[call.file])  # raises unless the script takes these values
+    return [step.name for phase in planned for step in phase.steps]
+
+
+@pytest.mark.parametrize(
+    ("new", "blocker"),
+    [
+        (replacement(), ""),
+        (replacement({"old": OTHER_URL}), "unknown-member"),
+        (replacement({"old": OTHER_URL}, gone=["old"]), ""),
+        (replacement({"master-2": OTHER_URL}, alive=[OTHER_URL]), "members"),
+        (replacement(gone=["stranger"], cluster={"nodes": {"stranger"}}), "members"),
+        (replacement(cluster={"minor": 28}, minors={"kubeadm": 28, "kubelet": 28}), "join-votes"),
+        (replacement(cluster={"learner_gate": False}), "join-votes"),
+        (replacement(cluster={"endpoint": ""}), "api-endpoint"),
+        (replacement(reaches_endpoint=False), "api-endpoint"),
+        (replacement(minors={"kubeadm": 35, "kubelet": 34}), "tools"),
+        (replacement(objections={"Swap": "on"}), ""),
+        (replacement(objections={"Port-10250": "in use"}), "kubeadm-preflight"),
+        (replacement(paths={}), "missing-file"),
+        (replacement(paths={ENCRYPTION: "b"}), "encryption-differs"),
+        (replacement(cluster={"api_flags": set()}), "kubeadm-config"),
+        (replacement(paths={ENCRYPTION: "a", "/var/lib/etcd/member": "other"}), "not-empty"),
+        (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "b"}), "not-empty"),
+        (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "a"}), ""),
+    ],
+)
+def test_blockers(new, blocker):
+    assert " ".join(finding.name for finding in blockers(findings(new))) == blocker
+
+
+def test_other_static_pods_are_named():
+    (finding,) = findings(replacement())
+    assert "kube-vip.yaml" in finding.what
+
+
+@pytest.mark.parametrize("listed", [{"master-2": URL}, {"master-2": OTHER_URL}, {"old": URL}])
+def test_the_old_member_is_removed_only_after_kubeadms_checks(listed):
+    expected = ["safeguard.take", "stage.kubeadm", "commit.retire.1", "commit.kubeadm", "start.revoke"]
+    assert [name for name in step_names(phases(replacement(listed))) if name in expected] == expected
+
+
+@pytest.mark.parametrize(("learners", "is_emptied"), [(["master-2"], True), ([], False)])
+def test_unlock_revokes_the_token_and_never_stops_a_voter(learners, is_emptied):
+    new = replacement({"master-2": URL}, learners=learners)
+    facts = {"master-1": new.sponsor, "master-2": new.expected_facts}
+    joined = plan().model_copy(update={"phases": phases(replacement()), "facts": binding_facts(INVENTORY, facts)})
+    records = {"master-2": [ActionRecord("commit.kubeadm", 1, ActionState.ENDED, 1)]}
+    claims = dict.fromkeys(facts, Claim(RUN, "1", LAPTOP, "", None))
+    target = UndoTarget(joined, INVENTORY, facts, KUBEADM, "undo", LAPTOP, records, {}, claims)
+    names = step_names(plan_unlock_replacement(target))
+    assert {"start.revoke", "release.credentials"} <= set(names)
+    assert ("start.vacate" in names) is is_emptied
+
+
+@pytest.mark.parametrize("arguments", ["{audit-log-path: x}", "[{name: audit-log-path, value: x}]"])
+def test_both_formats_of_kubeadms_configuration_are_read(arguments):
+    text = f"{{kubernetesVersion: v1.30.2, controlPlaneEndpoint: cp, apiServer: {{extraArgs: {arguments}}}}}"
+    assert read_cluster({"configuration": text}, 6443) == KubeadmCluster(30, "cp:6443", api_flags={"audit-log-path"})
+
+
+def test_check_suggests_the_join_of_a_renamed_machine():
+    facts = {
+        name: altered(known, pods=replacement().sponsor.pods, renewal=KUBEADM.renewal)
+        for name, known in masters(3, quorum=True).items()
+    }
+    old = facts["master-3"].member.config.member
+    facts = {name: altered(known, resolves={}) for name, known in facts.items()} | {"master-3": HostFacts("master-3")}
+    diagnosis = diagnose(clues(facts))
+    assert render_after("check -i i.yml")(diagnosis.next_step) == f"orchestrator join -i i.yml master-3 --gone {old}"
+    (finding,) = with_remedy([config_fault(inventory().host("master-3"), "no file runs etcd")], diagnosis)
+    assert finding.remedy.startswith("`join` it")
