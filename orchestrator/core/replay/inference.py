@@ -72,7 +72,8 @@ class LoggedWrite(NamedTuple):
     expected: int = 0
 
 
-class _LastWrite(NamedTuple):
+@dataclass(slots=True)  # faster to create and to read than a tuple with names
+class _LastWrite:
     """The last write of a key, against which the conditions of later requests are evaluated.
 
     Attributes:
@@ -148,12 +149,13 @@ class WriteInference:
         if entry.kind != NORMAL:
             return
         usual = decode_usual_write(entry.data)
-        if usual and isinstance(usual[0], Put) and not self._alarms:  # a shortcut for most entries
-            put, expected = usual
-            if (outcome := self._infer_from_revision(put.key, expected)) != _FAILED:
-                self._record(self._new_step(outcome), put, expected, is_creation=not expected)
-        else:
+        if not usual or self._alarms:
             self._infer_request(entry.data)
+            return
+        write, expected = usual  # a shortcut for most entries
+        outcome = self._infer_from_revision(write.key, expected)
+        if outcome != _FAILED and (isinstance(write, Put) or self._single_key_writes(write)):
+            self._record(self._new_step(outcome), write, expected, is_creation=not expected)
 
     def _infer_request(self, data: bytes) -> None:
         try:
@@ -220,8 +222,8 @@ class WriteInference:
         """Infer whether a key had the expected revision (0: absent), and learn the revision of its last write."""
         if not 0 <= expected < _MAX_REVISION:
             return _FAILED
-        last, self._highest_expected = self._last_writes.get(key), max(self._highest_expected, expected)
-        if not last:
+        self._highest_expected = max(self._highest_expected, expected)
+        if not (last := self._last_writes.get(key)):
             return _ASSUMED
         is_certain = self._is_certain(last)
         if not expected:
