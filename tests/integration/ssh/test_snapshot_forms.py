@@ -15,7 +15,7 @@ from orchestrator.cli.main import main
 from orchestrator.errors import RefusedError
 from tests.integration.ssh.sshd import login_name
 from tests.support.age_keys import make_age_key
-from tests.support.wal import base_buckets, deleted_shop, snapshot_bytes
+from tests.support.wal import ApiServer, base_buckets, committed, deleted_shop, numbered, snapshot_bytes, wal_files
 
 DATABASE = snapshot_bytes(base_buckets(deleted_shop().values))
 SNAPSHOT = DATABASE + hashlib.sha256(DATABASE).digest()
@@ -92,3 +92,16 @@ def test_every_command_gets_the_snapshot(form, tmp_path, monkeypatch, capsys):
 def test_local_snapshot_needs_no_inventory(form, monkeypatch, capsys):
     assert run(f"snapshot ls {form} --identity key", monkeypatch) == 0
     assert "shop" in capsys.readouterr().out
+
+
+def test_changes_reads_a_scheduled_backup_without_being_asked(monkeypatch, capsys):
+    server = ApiServer(deleted_shop().values)
+    server.save("configmaps/shop/old", b"edited")
+    for seconds in (0, 2, 4):
+        server.renew(seconds)
+    Path("wal").mkdir()
+    for name, content in wal_files(committed(numbered(server.requests, 1))).items():
+        Path("wal", name).write_bytes(content)
+    assert run("changes --wal wal -i prod-1.yml --json", monkeypatch) == 0
+    (action,) = json.loads(capsys.readouterr().out)["actions"]
+    assert action["changes"][0]["fields"] == [{"path": "data.content", "old": None, "new": "edited"}]
