@@ -67,7 +67,9 @@ class Kubectl:
         except OSError as error:
             raise UsageError(f"kubectl cannot use {kubeconfig}: cannot run {binary}: {error.strerror}") from error
         try:
-            entry = json.loads(process.stdout)["clusters"][0]
+            config = json.loads(process.stdout)
+            entry = config["clusters"][0]
+            self.context = str(config.get("current-context") or "")
             self.cluster, self.server = str(entry["name"]), str(entry["cluster"]["server"])
         except (ValueError, LookupError, TypeError) as error:
             reason = process.stderr.strip() or "it names no cluster"

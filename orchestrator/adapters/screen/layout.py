@@ -49,7 +49,7 @@ def print_pairs(console: Console, lines: Lines) -> None:
         prefix, text = label.ljust(width + 2), printable(value)
         if label == "next":
             print_next_command(console, value)
-        elif value.startswith(("orchestrator ", "kubectl ")):
+        elif value.startswith(("orchestrator ", "kubectl ", "ssh ")):
             console.print(Text.assemble((prefix, "dim"), text), soft_wrap=True)
         else:
             print_text(console, text, prefix, "dim")

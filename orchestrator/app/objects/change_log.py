@@ -160,13 +160,17 @@ class ChangeLog:
         self.earlier.add(backup.snapshot, backup.origin)
 
     async def find_actions(self, wanted: ChangeFilter, first: int) -> ActionFinder:
+        edits = await self.edits_from(first)
+        with interruptible():
+            return ActionFinder(wanted, first).add_all(edits)
+
+    async def edits_from(self, first: int) -> Iterable[Edit]:
         log = self.writes.log
         earlier = self.earlier.for_attribution()
         if any(map(encryption_key_name, earlier.values())):
             await self.keys.fetch()
-        with interruptible():
-            edits = find_edits(log.writes(), self.writes.prefix, self.reader, earlier, first)
-            return ActionFinder(wanted, first).add_all(self.earlier.complete(edits, self.reader))
+        edits = find_edits(log.writes(), self.writes.prefix, self.reader, earlier, first)
+        return self.earlier.complete(edits, self.reader)
 
     async def resolve_kinds(self, text: str) -> tuple[str, ...]:
         """Resolve kinds by the CRDs in the WAL and the snapshots. Raises UsageError."""

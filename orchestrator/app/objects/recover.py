@@ -15,12 +15,13 @@ from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.user_file import refuse_oversized
-from orchestrator.app.objects.api_servers import find_ready_api_server
+from orchestrator.app.objects.api_servers import HostApiClient, find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
+from orchestrator.app.objects.recovery_created import review_created
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.objects.undo_source import UndoRequest, check_unproven, load_undo
@@ -30,14 +31,16 @@ from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome, RecoveryPlan
-from orchestrator.core.objects.resource_names import kubectl_resource
+from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
+from orchestrator.core.objects.resource_names import parse_selector
+from orchestrator.core.replay.undo import Undo, narrow_by_labels
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.recovery import RecoveryResult
+from orchestrator.core.report.undo import KubectlCommand, UndoReport, refuse_half_command
 from orchestrator.engine.stop import interruption_error
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_retry
+from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
-from orchestrator.ports import ApiClient
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,16 +82,9 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
     next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
     if not next_step and any(item.obstacle == "immutable" for item in result.plan.items):
         next_step = suggest_retry(keep_immutable=True)
-    next_step = next_step or _show_later_change(result.plan, request)
+    if not next_step and result.undo:
+        next_step = result.undo.next_step(result.plan)
     return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
-
-
-def _show_later_change(plan: RecoveryPlan, request: RecoverRequest) -> NextStep | None:
-    """Suggest a look at the first conflict of an undo. `--replace` would lose that change, so it is not suggested."""
-    key = next((item.key for item in plan.items if item.obstacle == "later-change"), None)
-    if key is None or not isinstance(request.source, UndoRequest):
-        return None
-    return suggest_command("changes", f"{kubectl_resource(key)}/{key.name}", namespace=key.namespace, diff=True)
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
@@ -115,7 +111,7 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
 
 async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi]:
     keys, selection = await KeySource.open(request.encryption_config, session), request.selection
-    created: tuple[ObjectKey, ...] = ()
+    undo: Undo | None = None
     unproven: dict[ObjectKey, str] = {}
     match request.source:
         case SnapshotRequest():
@@ -126,7 +122,8 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
             snapshot, undo, unproven = await load_undo(
                 request.source, selection.resources, selection.namespaces, keys, session
             )
-            selection, created = replace(selection, undo=undo.targets), undo.created
+            refuse_half_command(undo)
+            selection = replace(selection, undo=undo.targets)
     api, name = await _connect_api(request, session)
     show_replay(snapshot, session)
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
@@ -135,11 +132,15 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     check_unproven(unproven, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
     kubectl_options = ("--kubeconfig", str(request.kubeconfig)) if request.kubeconfig else ()
-    result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, created, kubectl_options)
+    report = None
+    if undo:
+        undo = narrow_by_labels(undo, [item.key for item in plan.items], parse_selector(selection.labels))
+        report = UndoReport(undo, await review_created(live, undo.created), _kubectl_command(api, kubectl_options))
+    result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, report, kubectl_options)
     return replace(result, render=session.render), live
 
 
-async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiClient, str]:
+async def _connect_api(request: RecoverRequest, session: Session) -> tuple[HostApiClient | Kubectl, str]:
     """Return a client and the name of its cluster."""
     if request.kubeconfig is None:
         return await find_ready_api_server(session), session.inventory.cluster
@@ -147,6 +148,13 @@ async def _connect_api(request: RecoverRequest, session: Session) -> tuple[ApiCl
     kubectl = session.cleanup.enter_context(Kubectl(request.kubeconfig))
     refuse_wrong_name(kubectl.cluster, request.confirm)
     return kubectl, kubectl.cluster
+
+
+def _kubectl_command(api: HostApiClient | Kubectl, options: tuple[str, ...]) -> KubectlCommand:
+    if isinstance(api, Kubectl):
+        return KubectlCommand((*options, "--context", api.context))
+    inventory = api.cluster.inventory
+    return KubectlCommand(("--kubeconfig", api.access.kubeconfig), SshRoute.to(inventory.host(api.host), inventory))
 
 
 def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot) -> dict[str, Change]:

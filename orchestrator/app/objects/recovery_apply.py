@@ -23,11 +23,15 @@ from orchestrator.core.objects.requests import (
     write_request,
 )
 from orchestrator.core.objects.resource_names import kubectl_name
+from orchestrator.core.objects.revert import ignored_fields, rebase
 from orchestrator.core.objects.service_addresses import without_rejected_address
 from orchestrator.core.text import one_per_line, pluralize, truncate_list
 from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S, WEBHOOK_S
 from orchestrator.errors import HaltedError, NextStep, OrchestratorError, RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
+
+_REBASE_ATTEMPTS = 20
+"""During a rollout, a workload's status can change several times a second."""
 
 
 async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutcome:
@@ -92,13 +96,20 @@ class _RecoveryWriter:
     async def _record_response(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
         """Record the response to a write, and return the item to retry, if any."""
         self._failed.pop(item.key, None)
+        if item.reversal:
+            item, response = await self._repeat_on_fresh_reads(item, response)
+        if item.action is RecoveryAction.CONFLICT:
+            self._failed[item.key] = item.reason
+            return None
         if is_write_conflict(response) and item.action is RecoveryAction.CREATE:
             response = await self._fetch_if_identical(item) or response
         if response.is_success:
             self._written += 1
             if uid := live_uid(response):
                 self._new_uids[item.snapshot_uid] = uid
-            if item.pending_owners or item.managed_fields:
+            if ignored := ignored_fields(item, response):
+                self._failed[item.key] = f"written, but the API server or a webhook has kept {ignored}"
+            elif item.pending_owners or item.managed_fields:
                 self._incomplete[item.key] = item
             return None
         self._failed[item.key] = await self.live.explain_rejection(item, response)
@@ -108,6 +119,20 @@ class _RecoveryWriter:
             return amended
         self.waits_for_webhook |= bool(failed_webhook(response))
         return item if is_retryable(item, response) or failed_webhook(response) else None
+
+    async def _repeat_on_fresh_reads(
+        self, item: RecoveryItem, response: ApiResponse
+    ) -> tuple[RecoveryItem, ApiResponse]:
+        """Repeat a revert for as long as it fails only because other fields of its object have moved."""
+        for _ in range(_REBASE_ATTEMPTS):
+            if not is_write_conflict(response):
+                break
+            (fresh,) = await self.live.send_batched([get_object_request(item.key, item.value["apiVersion"])])
+            item = rebase(item, fresh)
+            if item.action is RecoveryAction.CONFLICT:
+                break
+            (response,) = await self.live.send_batched([write_request(item)])
+        return item, response
 
     async def _fetch_if_identical(self, item: RecoveryItem) -> ApiResponse | None:
         """Fetch an object that has appeared since planning. Return the response only if the object is as planned."""
@@ -137,7 +162,7 @@ class _RecoveryWriter:
                 self._incomplete[item.key] = replace(item, managed_fields=())
             else:
                 reason = await self.live.explain_rejection(item, response)
-                self._failed[item.key] = f"created, but without its owners or field managers: {reason}"
+                self._failed[item.key] = f"written, but without its owners or field managers: {reason}"
                 self.waits_for_webhook |= bool(failed_webhook(response))
             needs_another_patch = item.pending_owners if response.is_success else failed_webhook(response)
             if not needs_another_patch:
@@ -158,11 +183,7 @@ def recovery_error(
     ``recover_missing`` is the suggested command that recovers the missing dependencies.
     """
     failed = outcome.failed
-    blocked = {
-        item.key: item.reason
-        for item in recovery.items
-        if item.action in (RecoveryAction.CONFLICT, RecoveryAction.UNREADABLE)
-    } | dict(failed)
+    blocked = {item.key: item.reason for item in recovery.items if item.is_blocked} | dict(failed)
     error_type = HaltedError if outcome.written else RefusedError
     if blocked:
         lines = truncate_list([f"{kubectl_name(key)}: {reason}" for key, reason in blocked.items()])

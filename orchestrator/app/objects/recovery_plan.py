@@ -14,7 +14,7 @@ from orchestrator.app.objects.live_api import LiveApi, require_conclusive_respon
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
-from orchestrator.core.objects.compare import UndoTarget, decide_action, is_newer_than_wal, protect_later_change
+from orchestrator.core.objects.compare import decide_action
 from orchestrator.core.objects.dependencies import (
     CLUSTER_ROLE_BINDINGS,
     cluster_wide_dependencies,
@@ -24,6 +24,7 @@ from orchestrator.core.objects.displaced_claims import displaced_volumes, plan_d
 from orchestrator.core.objects.immutable import plan_partial_replacement, rejects_fields
 from orchestrator.core.objects.owners import (
     distinct_owners,
+    live_uid,
     managed_fields_to_restore,
     order_dependents_first,
     with_owner_references,
@@ -43,6 +44,7 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.requests import get_object_request, is_retryable, is_write_conflict, write_request
 from orchestrator.core.objects.resource_names import kubectl_name
+from orchestrator.core.objects.revert import guard_doubtful_write, guard_whole_write, plan_revert
 from orchestrator.core.objects.sanitize import changed_fields
 from orchestrator.core.objects.served_versions import has_inline_status
 from orchestrator.core.objects.service_addresses import (
@@ -51,7 +53,7 @@ from orchestrator.core.objects.service_addresses import (
     with_old_addresses,
     without_rejected_address,
 )
-from orchestrator.core.objects.skip_rules import objects_to_skip
+from orchestrator.core.objects.skip_rules import is_generated, objects_to_skip
 from orchestrator.core.objects.volumes import (
     claim_of,
     plan_rebinding,
@@ -99,6 +101,7 @@ class _RecoveryPlanner:
         stored: The snapshot's objects, converted to API versions that the live cluster supports.
         responses: The API server's response to a GET of each object.
         absent_namespaces: The namespaces that do not exist in the live cluster yet.
+        live_owners: See ``LiveApi.owner_uids``.
     """
 
     live: LiveApi
@@ -107,13 +110,14 @@ class _RecoveryPlanner:
     stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)
     responses: dict[ObjectKey, ApiResponse] = field(default_factory=dict)
     absent_namespaces: set[str] = field(default_factory=set)
+    live_owners: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
     async def plan(self, selection: Selection) -> RecoveryPlan:
         """Plan the recovery of the selected objects, and of the namespaces and CRDs that those objects need."""
         parent_objects = await self.source.read_supporting(prerequisite_keys(selection.values))
         check_not_being_deleted(parent_objects, self.request.overrides)
-        live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
-        skip_reasons = objects_to_skip(selection.values, live_owners)
+        self.live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
+        skip_reasons = await self._skip_reasons(selection.values)
         skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
         chosen = {key: value for key, value in selection.values.items() if key not in skips}
         needed, requested = self._parents(chosen, parent_objects)
@@ -126,7 +130,7 @@ class _RecoveryPlanner:
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
-        items = await self._with_addresses(await self._with_volumes(self._with_owners(items, live_owners)))
+        items = await self._with_addresses(await self._with_volumes(self._with_owners(items)))
         items, refused = await self._dry_run([*await self._with_live_claims(items), *await self._rebindings(items)])
         ordered = sort_for_writing(
             (*map(self._with_changed_fields, items), *selection.unreadable, *map(RecoveryItem, skips, skips.values()))
@@ -137,6 +141,19 @@ class _RecoveryPlanner:
         return RecoveryPlan(
             ordered, refused, unknown, missing, unselected_resources=self._omitted_custom_resources(chosen)
         )
+
+    async def _skip_reasons(self, values: ObjectsByKey) -> dict[ObjectKey, RecoveryAction]:
+        """Return the objects to skip. An undo does not wait for what the cluster would already have created again."""
+        skips = objects_to_skip(values, self.live_owners)
+        if self.request.undo is None:
+            return skips
+        generated = {
+            key: values[key]
+            for key in skips
+            if is_generated(key, values[key]) and ObjectKey(NAMESPACES, "", key.namespace) not in values
+        }
+        await self._fetch_live(generated)
+        return {key: action for key, action in skips.items() if key not in generated or self.responses[key].is_success}
 
     def _parents(self, chosen: ObjectsByKey, parent_objects: ObjectsByKey) -> tuple[set[ObjectKey], set[ObjectKey]]:
         """Return the namespaces and CRDs to plan first, and those of them that are asked for and not just needed."""
@@ -194,40 +211,49 @@ class _RecoveryPlanner:
     async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
         """Compare each object with its live counterpart, and return an item with the action to take."""
         await self._fetch_live(values)
-        unchanged = await self.live.unchanged_by({key: self.stored[key] for key in values}, self.responses)
-        targets = await self._undo_targets(values)
+        edited = self._edited(values)
+        whole = {key: self.stored[key] for key in values if key not in edited}
+        unchanged = await self.live.unchanged_by(whole, self.responses)
+        targets = self.request.undo or {}
+        owner_uids = set(self.live_owners.values())
         items = []
         for key in values:
-            value, definition = self.stored[key], parent_objects.get(ObjectKey(CRDS, "", key.resource))
-            with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
-            live, target = self.responses[key], targets.get(key)
-            # An undo replaces what the action changed, but never a namespace or a CRD that its objects only need.
-            replaces = self.request.replaces if self.request.undo is None else target is not None
-            item = decide_action(key, value, live, replace_existing=replaces, with_status=with_status)
-            if key in unchanged:
+            if key in edited:
+                live = self.responses[key].body
+                item = plan_revert(key, targets[key], live, owner_uids, overwrites=self.request.replaces)
+            elif key in unchanged:
                 item = RecoveryItem(key, RecoveryAction.SAME)
-            if target and not self.request.replaces:
-                item = protect_later_change(item, target, live)
-            uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
-            managers = managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ()
-            items.append(replace(item, snapshot_uid=uid, managed_fields=managers, was_encrypted=was_encrypted))
+            else:
+                item = self._plan_whole(key, parent_objects.get(ObjectKey(CRDS, "", key.resource)))
+            if key in targets:
+                item = guard_doubtful_write(item, targets[key])
+            uid = self.stored[key]["metadata"].get("uid", "")
+            items.append(replace(item, snapshot_uid=uid, was_encrypted=key in self.source.encrypted))
         return items
 
-    async def _undo_targets(self, keys: Collection[ObjectKey]) -> dict[ObjectKey, UndoTarget]:
-        """Return the objects' targets. If the WAL's last value lacks only defaults, the live object stands for it."""
-        targets = {key: target for key, target in (self.request.undo or {}).items() if key in keys}
-        latest = {
-            key: target.latest
-            for key, target in targets.items()
-            if target.latest and is_newer_than_wal(target, self.responses[key])
-        }
-        unchanged = await self.live.unchanged_by(latest, self.responses)
-        return targets | {key: replace(targets[key], latest=self.responses[key].body) for key in unchanged}
+    def _edited(self, keys: Collection[ObjectKey]) -> set[ObjectKey]:
+        """Return the objects that an undo reverts field by field."""
+        targets = self.request.undo or {}
+        return {key for key in keys if key in targets and targets[key].steps and live_uid(self.responses[key])}
+
+    def _plan_whole(self, key: ObjectKey, definition: Mapping[str, Any] | None) -> RecoveryItem:
+        value = self.stored[key]
+        live = self.responses[key]
+        target = (self.request.undo or {}).get(key)
+        with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
+        # An undo never replaces a namespace or a CRD that its objects only need.
+        replaces = self.request.replaces if self.request.undo is None else target is not None
+        item = decide_action(key, value, live, replace_existing=replaces, with_status=with_status)
+        if target:
+            item = guard_whole_write(item, target, live, overwrites=self.request.replaces)
+        return replace(item, managed_fields=managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ())
 
     async def _with_displaced_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        edited = self._edited([item.key for item in items])
         volumes = {
             item.key: [ObjectKey(VOLUMES, "", name) for name in names]
             for item in items
+            if item.key not in edited
             if (names := displaced_volumes(item.key, self.stored[item.key], self.responses[item.key]))
         }
         live = await self.live.get_core_objects(key for keys in volumes.values() for key in keys)
@@ -260,11 +286,16 @@ class _RecoveryPlanner:
         repairs = (plan_rebinding(volume, live[volume], claim, live[claim]) for volume, claim in bindings)
         return [repair for repair in repairs if repair]
 
-    def _with_owners(self, items: list[RecoveryItem], live_owners: Mapping[tuple[str, str], str]) -> list[RecoveryItem]:
+    def _with_owners(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Return the items with owner references that fit the live cluster, and with dependents before owners."""
         uids_to_create = {item.snapshot_uid for item in items if item.action is RecoveryAction.CREATE}
+        edited = self._edited([item.key for item in items])
         return order_dependents_first(
-            with_owner_references(item, self.stored[item.key], self.responses[item.key], live_owners, uids_to_create)
+            item
+            if item.key in edited
+            else with_owner_references(
+                item, self.stored[item.key], self.responses[item.key], self.live_owners, uids_to_create
+            )
             for item in items
         )
 
@@ -289,7 +320,7 @@ class _RecoveryPlanner:
         address_holders = services_by_address(await self.live.list_all("/api/v1/services") or ()) if is_needed else {}
         return [
             with_old_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
-            if item.key.resource == SERVICES
+            if item.key.resource == SERVICES and not self._edited([item.key])
             else item
             for item in items
         ]

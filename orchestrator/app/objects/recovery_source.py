@@ -9,10 +9,10 @@ from typing import Any
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys
 from orchestrator.app.objects import reading
 from orchestrator.core.objects.blockers import check_not_being_deleted
-from orchestrator.core.objects.compare import UndoTarget
 from orchestrator.core.objects.dependencies import DEPENDENCY_RESOURCES
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.resource_names import parse_selector
+from orchestrator.core.objects.revert import UndoTarget
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, api_resource
@@ -120,8 +120,10 @@ class RecoverySource:
                 key=lambda entry: entry.key,
             )
             # A changed object counts as named: nothing but this recovery would change it back.
-            is_named = any("/" in word for word in request.resources)
-            queries = [ObjectQuery(*key) for key, target in request.undo.items() if is_named or not target.was_deleted]
+            names = {word.partition("/")[2] for word in request.resources}
+            queries = [
+                ObjectQuery(*key) for key, target in request.undo.items() if key.name in names or not target.was_deleted
+            ]
         resources, exact = {query.resource for query in queries}, {*queries}
         values, unreadable = dict[ObjectKey, dict[str, Any]](), list[RecoveryItem]()
         for decoded in await self._decode(found):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest, take_present
 from orchestrator.app.objects.recovery_source import SUPPORTING_DIRECTORIES
@@ -11,12 +11,11 @@ from orchestrator.app.replay.without_backup import write_objects
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryPlan
-from orchestrator.core.replay.actions import ActionFinder
 from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
 from orchestrator.core.replay.earlier import UNPROVEN_OVERRIDE, describe_unproven
-from orchestrator.core.replay.edits import Edit
-from orchestrator.core.replay.undo import RevisionRange, Undo, plan_undo
+from orchestrator.core.replay.undo import RevisionRange, Undo, context_start, plan_undo
 from orchestrator.core.replay.window import AroundRevisions
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -38,17 +37,14 @@ async def load_undo(
     revisions = request.revisions
     window = AroundRevisions(revisions.first, revisions.last, () if present else SUPPORTING_DIRECTORIES)
     log = await ChangeLog.read(request, "", keys, session, present, window)
-    found = await log.find_actions(ChangeFilter(), revisions.first)
-    if await log.look_for_earlier(_edits_in(found, revisions)):
-        found = await log.find_actions(ChangeFilter(), revisions.first)
-    undo = plan_undo(found, revisions, log.writes.log, log.reader)
     filters = [
         ChangeFilter(await log.resolve_kinds(kinds) if kinds else (), name, namespace)
         for kinds, _, name in (word.partition("/") for word in names or ("",))
         for namespace in namespaces or ("",)
     ]
-    targets = {key: target for key, target in undo.targets.items() if _is_selected(key, filters)}
-    undo = replace(undo, targets=targets, created=tuple(key for key in undo.created if _is_selected(key, filters)))
+    undo = await _plan(log, revisions, filters)
+    if await log.look_for_earlier(undo.edits):
+        undo = await _plan(log, revisions, filters)
     if not (undo.targets or undo.created) and (names or namespaces):
         raise UsageError(f"revisions {revisions} changed no such object")
     # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
@@ -57,7 +53,7 @@ async def load_undo(
     for note in log.notes:
         session.warn(note)
     description = f"the state before revisions {revisions}"
-    unproven = log.earlier.unproven_origins(_edits_in(found, revisions))
+    unproven = log.earlier.unproven_origins(undo.edits)
     return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo, unproven
 
 
@@ -74,13 +70,10 @@ def check_unproven(
         session.warn(doubt)
 
 
-def _edits_in(found: ActionFinder, revisions: RevisionRange) -> list[Edit]:
-    """Return the edits in the range, and their consequences."""
-    edits: list[Edit] = []
-    for action in found.actions:
-        if own := [edit for edit in action.edits if revisions.first <= edit.revision <= revisions.last]:
-            edits += (*own, *action.consequences)
-    return edits
+async def _plan(log: ChangeLog, revisions: RevisionRange, filters: Sequence[ChangeFilter]) -> Undo:
+    edits = await log.edits_from(context_start(log.writes.log, revisions))
+    with interruptible():
+        return plan_undo(list(edits), revisions, log.writes.log, log.reader, lambda key: _is_selected(key, filters))
 
 
 def _is_selected(key: ObjectKey, filters: Sequence[ChangeFilter]) -> bool:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.differences import diff_fields
-from orchestrator.core.objects.recovery import BEING_DELETED_REASON, WRITE_ACTIONS, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.recovery import BEING_DELETED_REASON, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import (
     LAST_APPLIED_ANNOTATION,
     SYSTEM_ANNOTATIONS,
@@ -19,7 +18,6 @@ from orchestrator.core.objects.sanitize import (
     manifest_for_create,
 )
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
-from orchestrator.core.text import to_int
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -43,44 +41,6 @@ def decide_action(
         return RecoveryItem(key, RecoveryAction.CONFLICT, "the API server returned an invalid object")
 
 
-@dataclass(frozen=True, slots=True)
-class UndoTarget:
-    """What the WAL knows about an object since the action that is to be undone.
-
-    Attributes:
-        was_deleted: Whether the action deleted the object, instead of changing it.
-        latest: The object's last value in the WAL, which ends at ``known_revision``.
-        later_edit: Describes a later change by a person or a tool; empty if there is none.
-    """
-
-    was_deleted: bool
-    latest: Mapping[str, Json] | None
-    known_revision: int
-    later_edit: str
-
-
-def is_newer_than_wal(target: UndoTarget, live: ApiResponse) -> bool:
-    return live.is_success and to_int(str(live.body["metadata"].get("resourceVersion"))) > target.known_revision
-
-
-def protect_later_change(item: RecoveryItem, target: UndoTarget, live: ApiResponse) -> RecoveryItem:
-    """Turn a write into a conflict, unless the live object is as the action and the controllers left it."""
-    if item.action not in WRITE_ACTIONS:
-        return item
-    if target.was_deleted:
-        change = "created again since" if live.is_success else ""
-    elif not live.is_success:
-        change = "deleted since"
-    else:
-        is_changed = is_newer_than_wal(target, live) and not has_same_content(target.latest, live.body)
-        change = "changed after the end of the WAL" if is_changed else ""
-    if reason := target.later_edit or change:
-        return RecoveryItem(
-            item.key, RecoveryAction.CONFLICT, f"{reason}; --replace overwrites that", obstacle="later-change"
-        )
-    return item
-
-
 def has_same_content(one: Mapping[str, Json] | None, other: Mapping[str, Json] | None) -> bool:
     """Return whether two objects are known, and equal in all that their author writes."""
     if one is None or other is None:
@@ -98,7 +58,7 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
     reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
     if not replaces:
         return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
-    if built_in_kind(live) == "PersistentVolume" and (conflict := _volume_conflict(desired, live)):
+    if built_in_kind(live) == "PersistentVolume" and (conflict := volume_conflict(desired, live)):
         return RecoveryItem(key, RecoveryAction.CONFLICT, conflict)
     # The next `kubectl apply` removes a field only if this annotation has it.
     if last_applied := (value["metadata"].get("annotations") or {}).get(LAST_APPLIED_ANNOTATION):
@@ -112,7 +72,7 @@ def changes_nothing(dry_run: ApiResponse, live: ApiResponse) -> bool:
     return dry_run.is_success and "metadata" in dry_run.body and has_same_content(dry_run.body, live.body)
 
 
-def _volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> str:
+def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> str:
     """Return why replacing a volume would do harm, or an empty string."""
     claim = reserved_claim(live)
     if not claim or not live["spec"]["claimRef"].get("uid"):

@@ -14,6 +14,7 @@ from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.differences import diff_fields
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import manifest_for_apply
+from orchestrator.core.objects.three_way import revert
 
 Json = Any
 FieldPath = tuple[str | int, ...]
@@ -57,10 +58,15 @@ def plan_partial_replacement(
         return replace(item, value=accepted)
     if has_same_content(dry_run.body, live.body):
         action = RecoveryAction.DIFFERS if is_allowed else RecoveryAction.CONFLICT
-        return RecoveryItem(item.key, action, f"it differs only in what is immutable: {kept}")
+        return RecoveryItem(item.key, action, f"it differs only in what is immutable: {kept}", obstacle=item.obstacle)
     if not is_allowed:
         reason = f"immutable: {kept}; --keep-immutable restores the rest"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")
+    if item.reversal:
+        _, written = revert(accepted, live.body, live.body)
+        paths = {one.path for one in (*written, *item.reversal.conflicts)}
+        fields = tuple(one for one in item.reversal.fields if one.path in paths)
+        item = replace(item, reversal=replace(item.reversal, fields=fields))
     return replace(item.with_remark(f"not restored, because immutable: {kept}"), value=accepted)
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Literal
 
+from orchestrator.core.objects.three_way import FieldRevert
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -54,6 +55,20 @@ BEING_DELETED_REASON = "it is being deleted"
 
 
 @dataclass(frozen=True, slots=True)
+class Reversal:
+    """The fields that an undo changes in the live object ``base``."""
+
+    base: Mapping[str, Json] = field(repr=False)
+    fields: tuple[FieldRevert, ...]
+    overwrites: bool
+
+    @property
+    def conflicts(self) -> tuple[FieldRevert, ...]:
+        """The fields that keep their live value."""
+        return tuple(one for one in self.fields if one.is_conflict and not self.overwrites)
+
+
+@dataclass(frozen=True, slots=True)
 class RecoveryItem:
     """The planned recovery of one object.
 
@@ -69,7 +84,7 @@ class RecoveryItem:
         claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
         volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
             reclaim policy would destroy their data. None for any other object.
-        obstacle: The cause of a conflict, if an option can overcome it.
+        obstacle: The cause of a conflict, if a command can overcome it. An undo still writes the other fields.
     """
 
     key: ObjectKey
@@ -85,7 +100,13 @@ class RecoveryItem:
     was_encrypted: bool = False
     claim_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
-    obstacle: Literal["immutable", "later-change"] | None = None
+    obstacle: Literal["immutable", "later-change", "doubt"] | None = None
+    reversal: Reversal | None = None
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the object, or a part of it, should be recovered and cannot be."""
+        return self.action in (RecoveryAction.CONFLICT, RecoveryAction.UNREADABLE) or self.obstacle is not None
 
     @property
     def is_secret(self) -> bool:

@@ -91,7 +91,7 @@ def objects_to_skip(
             skipped_objects[key] = RecoveryAction.FINISHED
         elif key.resource in _EXCLUDED_RESOURCES:
             skipped_objects[key] = RecoveryAction.EXCLUDED
-        elif (has_controller and uid not in paused_uids) or has_service or _is_generated(key, value):
+        elif (has_controller and uid not in paused_uids) or has_service or is_generated(key, value):
             skipped_objects[key] = RecoveryAction.RECREATED_BY_CONTROLLER
     return skipped_objects
 
@@ -110,7 +110,7 @@ def _is_paused(deployment: Mapping[str, Json]) -> bool:
     return bool((deployment.get("spec") or {}).get("paused"))
 
 
-def _is_generated(key: ObjectKey, value: Mapping[str, Json]) -> bool:
+def is_generated(key: ObjectKey, value: Mapping[str, Json]) -> bool:
     """Return whether the control plane creates the object even though it has no owner."""
     if (key.resource, key.name) == ("serviceaccounts", "default"):
         # The control plane recreates only the bare account, without additions such as image pull secrets.

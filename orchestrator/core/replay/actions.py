@@ -93,16 +93,12 @@ class ActionFinder:
     Attributes:
         first: Earlier revisions only explain later ones.
         unattributed: The number of writes by controllers that belong to no action.
-        last_edits: Each object's last write by a person or a tool.
-        last_values: Each object's last value; None if it was deleted.
     """
 
     wanted: ChangeFilter = field(default_factory=ChangeFilter)
     first: int = 0
     actions: list[Action] = field(default_factory=list)
     unattributed: int = 0
-    last_edits: dict[ObjectKey, Edit] = field(default_factory=dict)
-    last_values: dict[ObjectKey, bytes | None] = field(default_factory=dict)
     _by_author: dict[str, Action] = field(default_factory=dict)
     _by_release: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
     _at_work: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
@@ -117,7 +113,6 @@ class ActionFinder:
         return self
 
     def add(self, edit: Edit) -> None:
-        self.last_values[edit.key] = edit.write.value
         begins_deletion = edit.is_substantial and edit.verb.is_deletion and edit.key not in self._deleting
         action: Action | None
         if action := self._deleting.get(edit.key):
@@ -177,7 +172,6 @@ class ActionFinder:
             self._by_author[_burst_name(edit)] = action
         action.edits.append(edit)
         action.keys.add(edit.key)
-        self.last_edits[edit.key] = edit
         if edit.uid:
             self._by_uid[edit.uid] = action
         if edit.verb.is_deletion:

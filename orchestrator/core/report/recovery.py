@@ -1,11 +1,10 @@
 """The plan and the result of a recovery, which copies objects from a snapshot into a running cluster.
 
-The output, text or JSON, names objects and fields, but never contains their values.
+The output, text or JSON, names objects and fields, and only an undo shows values: never those of a Secret.
 """
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -13,9 +12,25 @@ from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.displaced_claims import ClaimSteps
-from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
+from orchestrator.core.objects.recovery import (
+    NAMESPACES,
+    WRITE_ACTIONS,
+    RecoveryAction,
+    RecoveryItem,
+    RecoveryOutcome,
+    RecoveryPlan,
+)
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.report.undo import (
+    KeptObject,
+    LeftWrites,
+    NeighbourEntry,
+    RevertedField,
+    UndoReport,
+    field_lines,
+    reverted_fields,
+)
 from orchestrator.core.text import pluralize, truncate_list
 from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command
 from orchestrator.frozen import Document, Frozen
@@ -32,6 +47,7 @@ class RecoveredObject(Frozen):
         failed: Why the API server rejected the real write.
         unknown_fields: The fields that are dropped when the object is written, because this program does not know them.
         changed_fields: The fields whose written value differs from the value in the snapshot.
+        fields: For `--undo`, the fields that are not at their earlier value.
     """
 
     resource: str
@@ -43,6 +59,7 @@ class RecoveredObject(Frozen):
     failed: str
     unknown_fields: tuple[str, ...]
     changed_fields: tuple[str, ...]
+    fields: tuple[RevertedField, ...] = ()
 
 
 class MissingObject(Frozen):
@@ -65,6 +82,9 @@ class RecoveryDocument(Document):
         written: The number of objects that were written, or null for a plan.
         cluster_check: A warning if the snapshot may come from another cluster. Otherwise it is empty.
         delete_commands: For `--undo`, the commands that delete the objects that the action created.
+        kept: The created objects that those commands leave out.
+        left_writes: The writes in the range of `--undo` that are not reverted.
+        neighbours: The adjacent actions on the same objects or Helm release.
         bound_claims: The PersistentVolumeClaims that were seen Bound after the writes, as `NAMESPACE/NAME`.
         claim_commands: The commands that, in this order, give claims that were created again their old volumes.
         claim_preconditions: What must be done before those commands.
@@ -79,6 +99,9 @@ class RecoveryDocument(Document):
     cluster_check: str
     missing: tuple[MissingObject, ...]
     delete_commands: tuple[str, ...] = ()
+    kept: tuple[KeptObject, ...] = ()
+    left_writes: tuple[LeftWrites, ...] = ()
+    neighbours: tuple[NeighbourEntry, ...] = ()
     bound_claims: tuple[str, ...] = ()
     claim_commands: tuple[str, ...] = ()
     claim_preconditions: tuple[str, ...] = ()
@@ -112,7 +135,8 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
             else:
                 yield label, template.format(pluralize(len(items), "object"))
             listed = [item for item in items if item.reason or action is not RecoveryAction.SAME]
-            yield from (("", line) for line in _item_lines(listed))
+            yield from (("", line) for line in _item_lines([item for item in listed if not item.reversal]))
+            yield from (("", line) for item in listed if item.reversal for line in field_lines(item))
     yield from _changed_field_lines([item for item in recovery.items if item.action is RecoveryAction.CREATE])
     if recovery.missing_dependencies:
         yield (
@@ -173,8 +197,13 @@ def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
 def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say how many objects were recovered, and which are incomplete, changed or failed."""
     failed = outcome.failed
-    done = len(recovery.items_to_write) - len(failed)
-    yield "recovered", f"{done:,} of {pluralize(len(recovery.items_to_write), 'object')}"
+    wanted = [item for item in recovery.items if item.action in WRITE_ACTIONS or (recovery.is_undo and item.is_blocked)]
+    done = sum(not item.is_blocked and item.key not in failed for item in wanted)
+    in_part = sum(item.is_blocked and item.key not in failed for item in recovery.items_to_write)
+    yield (
+        "recovered",
+        f"{done:,} of {pluralize(len(wanted), 'object')}" + (f", and {in_part:,} in part" if in_part else ""),
+    )
     yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown_fields.items() if key not in failed})
     yield from (("bound", line) for line in truncate_list([kubectl_name(key) for key in outcome.bound_claims]))
     yield from (("changed", line) for line in truncate_list(tuple(_reason_lines(outcome.remarks))))
@@ -197,6 +226,7 @@ def recovery_json(
             failed=result.failed.get(item.key, ""),
             unknown_fields=recovery.unknown_fields.get(item.key, ()),
             changed_fields=item.changed_fields,
+            fields=reverted_fields(item),
         )
         for item in recovery.items
     )
@@ -220,7 +250,6 @@ class RecoveryResult(Summary, Suggesting):
 
     Attributes:
         options: The options with which a follow-up `recover` finds the same snapshot and moment.
-        created: The objects that an undone action created. They are left to the operator.
         kubectl_options: The options with which kubectl reaches the same cluster.
     """
 
@@ -230,20 +259,10 @@ class RecoveryResult(Summary, Suggesting):
     outcome: RecoveryOutcome | None = None
     replay: ReplayFacts | None = None
     options: Mapping[str, Change] = field(default_factory=dict)
-    created: tuple[ObjectKey, ...] = ()
+    undo: UndoReport | None = None
     kubectl_options: tuple[str, ...] = ()
     claim_steps: tuple[ClaimSteps, ...] = ()
     error: OrchestratorError | None = None
-
-    def delete_commands(self) -> tuple[str, ...]:
-        """Return a command for each namespace. Cluster-wide objects come last, because they may contain the others."""
-        by_namespace: dict[str, list[str]] = {}
-        for key in sorted(self.created, key=lambda key: not key.namespace):
-            by_namespace.setdefault(key.namespace, []).append(f"{kubectl_resource(key)}/{key.name}")
-        return tuple(
-            shlex.join(("kubectl", *self.kubectl_options, "delete", *(("-n", namespace) if namespace else ()), *names))
-            for namespace, names in by_namespace.items()
-        )
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
@@ -255,15 +274,12 @@ class RecoveryResult(Summary, Suggesting):
             for subject, step in self.follow_ups().items()
             for row in (("then", f"recover {subject}:"), ("", self.render(step)))
         ]
-        created = []
-        if self.created:
-            text = f"the action also created {pluralize(len(self.created), 'object')}; to delete what it created:"
-            created = [("not deleted", text), *(("", command) for command in self.delete_commands())]
+        undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
         if self.outcome is None:
-            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *created, *hints, *self._claim_lines())
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *self._claim_lines())
         # If a dependency is missing, the error suggests the command.
         hints = [] if self.plan.missing_dependencies else hints
-        return (*recovery_result_lines(self.plan, self.outcome), *created, *hints, *self._claim_lines())
+        return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *self._claim_lines())
 
     def _claim_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.claim_steps:
@@ -276,7 +292,7 @@ class RecoveryResult(Summary, Suggesting):
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
         added = {
             "replay": self.replay,
-            "delete_commands": self.delete_commands(),
+            **(self.undo.document_parts(self.render) if self.undo else {}),
             "claim_commands": tuple(self.render(step) for steps in self.claim_steps for step in steps.commands),
             "claim_preconditions": tuple(text for steps in self.claim_steps for text in steps.preconditions),
         }

@@ -4,11 +4,16 @@ import json
 import random
 import shlex
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
+from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from tests.e2e.loopback.recover.cluster import PASSWORD, changes, create, get, orchestrator
 from tests.e2e.real.loopback import NAME
+from tests.support.snapshots import ETCDCTL
 from tests.support.watching import wait_until
 from tools.programs import provide_helm
 
@@ -23,15 +28,15 @@ def namespace(plane, request):
     return name
 
 
-def show(plane, *words):
-    source = ("--wal", plane.folder / "etcd", f"--encryption-config={plane.folder}/encryption.yml")
+def show(plane, *words, wal="etcd"):
+    source = ("--wal", plane.folder / wal, f"--encryption-config={plane.folder}/encryption.yml")
     ended = orchestrator(plane, "changes", *source, *words)
     assert ended.code == 0, ended
     return ended.out
 
 
-def actions(plane, *words):
-    return json.loads(show(plane, *words, "--json"))["actions"]
+def actions(plane, *words, wal="etcd"):
+    return json.loads(show(plane, *words, "--json", wal=wal))["actions"]
 
 
 def undo(plane, action, *words):
@@ -44,9 +49,9 @@ def state(plane, namespace, kinds="configmaps,secrets,deployments,services"):
     return {f"{item['kind']}/shop/{item['metadata']['name']}": item for item in items}
 
 
-def apply(plane, namespace, *objects):
+def apply(plane, namespace, *objects, command="apply"):
     items = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-    plane.kubectl("apply", f"--namespace={namespace}", "--filename=-", stdin=items)
+    plane.kubectl(*command.split(), f"--namespace={namespace}", "--filename=-", stdin=items)
 
 
 def settings(name, kind="ConfigMap", labels=None, **data):
@@ -64,7 +69,7 @@ def test_edit_is_shown_and_undone_except_where_someone_changed_it_again(plane, n
     apply(plane, namespace, deployment("web:1.4"), settings("conf", mode="live"), settings("key", "Secret", key="old"))
     edited = deployment("web:1.5"), settings("conf", mode="test"), settings("key", "Secret", key=PASSWORD)
     apply(plane, namespace, *edited, settings("extra"))
-    plane.kubectl("patch", "configmap/conf", f"--namespace={namespace}", '--patch={"data": {"later": "yes"}}')
+    plane.kubectl("patch", "configmap/conf", f"--namespace={namespace}", '--patch={"data": {"mode": "later"}}')
 
     text = show(plane, "-n", namespace, "--since", "1h")
     assert f"~ deployment {namespace}/web\n      spec.template.spec.containers[web].image: web:1.4 -> web:1.5" in text
@@ -76,9 +81,9 @@ def test_edit_is_shown_and_undone_except_where_someone_changed_it_again(plane, n
     assert (ended.code, "by kubectl-patch" in ended.err) == (PARTLY_DONE, True), ended
     assert get(plane, "deployment/web", namespace)["spec"]["template"]["spec"]["containers"][0]["image"] == "web:1.4"
     assert get(plane, "secret/key", namespace)["data"] == {"key": "b2xk"}
-    assert get(plane, "configmap/conf", namespace)["data"] == {"mode": "test", "later": "yes"}
+    assert get(plane, "configmap/conf", namespace)["data"] == {"mode": "later"}
     assert f"delete -n {namespace} configmaps/extra" in ended.out + ended.err
-    assert "+  later: 'yes'" in orchestrator(plane, *shlex.split(ended.next_step)[1:]).out
+    assert "+  mode: later" in orchestrator(plane, *shlex.split(ended.next_step)[1:]).out
 
 
 def test_crd_comes_back_with_its_objects(plane, namespace):
@@ -113,57 +118,209 @@ def test_encrypted_secret_with_a_finalizer_is_read_before_its_deletion_began(pla
     assert get(plane, "secret/held", namespace)["metadata"]["finalizers"] == ["example.org/hold"]
 
 
-def _act_at_random(plane, namespace, generator, step):
-    """Run one kubectl command on one group of objects, so that two commands for different groups never conflict."""
-    group = f"g{step}"
-    kind, scope = generator.choice(("ConfigMap", "Secret")), (f"--namespace={namespace}", f"--selector=group={group}")
-    match generator.choice(("apply", "label", "annotate", "delete")):
-        case "apply":
-            objects = [settings(f"{group}-{n}", kind, {"group": group}, value=f"{step}") for n in range(3)]
-            apply(plane, namespace, *generator.sample(objects, generator.randint(1, 3)))
-        case "delete":
-            plane.kubectl("delete", generator.choice((kind, "configmaps,secrets")), *scope)
-        case verb:
-            plane.kubectl(verb, kind, *scope, f"step={step}")
+def service(app):
+    spec = {"selector": {"app": app}, "ports": [{"port": 80}]}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": spec}
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 6))])
-def test_random_action_is_undone_and_no_other(plane, seed):
-    generator, namespace, steps = random.Random(seed), f"undo-seed-{seed}", 6
-    plane.kubectl("create", "namespace", namespace)
-    names = [(f"g{step}", number) for step in range(steps) for number in range(3)]
-    kinds = ("ConfigMap", "Secret")
-    apply(
-        plane, namespace, *(settings(f"{g}-{n}", kind, {"group": g}, value="0th") for g, n in names for kind in kinds)
-    )
-    states = []
-    for step in range(steps):
-        plane.kubectl("annotate", "namespace", namespace, f"step={step}", "--overwrite", "--field-manager=kubectl-test")
-        states.append(state(plane, namespace))
-        _act_at_random(plane, namespace, generator, step)
-    last = state(plane, namespace)
+def application(version):
+    key = settings("key", "Secret", key=f"{PASSWORD}{version}")
+    return deployment(f"web:{version}"), service(f"web-{version}"), settings("conf", mode=f"v{version}"), key
 
-    chosen = generator.randrange(steps)
-    is_chosen = lambda key: f"/g{chosen}-" in key  # noqa: E731
-    listed = actions(plane, "cm,secrets", "-n", namespace)
-    action = [action for action in listed if action["changes"][0]["name"].startswith(f"g{chosen}-")][-1]
-    ended = undo(plane, action)
-    assert ended.code == 0, ended
-    now = state(plane, namespace)
-    assert changes(states[chosen], last).keys() & set(filter(is_chosen, states[chosen])), "the action changed nothing"
-    assert not [key for key in changes(states[chosen], now) if is_chosen(key)]
-    assert {key: now[key] for key in now if not is_chosen(key)} == {
-        key: last[key] for key in last if not is_chosen(key)
-    }
+
+def etcdctl(plane, *words, stdin=""):
+    argv = [ETCDCTL, f"--endpoints=http://127.0.0.1:{plane.etcd_port}", *words]
+    return subprocess.run(argv, input=stdin, check=True, capture_output=True, text=True).stdout
+
+
+def revision(plane):
+    return json.loads(etcdctl(plane, "get", "/", "--write-out=json"))["header"]["revision"]
+
+
+def grow_old(plane, name):
+    """Take a backup, and return a WAL that begins after it, as if etcd had purged the earlier segments."""
+    etcdctl(plane, "compact", str(revision(plane)))
+    backup = plane.snapshot(plane.folder / f"{name}.db")
+    segments = plane.folder / "etcd/member/wal"
+    last = max(segments.glob("*.wal"))
+    while max(segments.glob("*.wal")) == last:  # a failed transaction fills the WAL, but not the database
+        etcdctl(plane, "txn", stdin=f'version("/filler") = "1"\n\nput /filler {"x" * 1_400_000}\n\n\n')
+    last = max(segments.glob("*.wal"))
+    (plane.folder / name / "member/wal").mkdir(parents=True)
+    (plane.folder / name / "member/wal" / last.name).hardlink_to(last)
+    start = revision(plane)
+    wait_until(lambda: revision(plane) >= start + 2)  # renewed leases tell a WAL's times and revisions
+    return backup, name
+
+
+@contextmanager
+def status_writes(plane, namespace):
+    """Stand in for a rollout, which a cluster without nodes cannot have."""
+    is_done = threading.Event()
+
+    def write():
+        for count in range(1000):
+            patch = {"status": {"conditions": [{"type": "Busy", "status": "True", "message": str(count)}]}}
+            plane.kubectl("patch", "deploy/web", "-n", namespace, "--subresource=status", "-p", json.dumps(patch))
+            if is_done.wait(0.1):
+                break
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            is_done.set()
+    writer.result()
+
+
+def dump(plane, namespace):
+    """Return every field that kubectl shows, by its path, except those that the cluster assigns."""
+    assigned = {"status", "uid", "resourceVersion", "generation", "creationTimestamp", "clusterIP", "clusterIPs"}
+
+    def leaves(value, path):
+        if not isinstance(value, dict | list):
+            yield path, value
+            return
+        for name, part in value.items() if isinstance(value, dict) else enumerate(value):
+            if name not in assigned and name != "deployment.kubernetes.io/revision":
+                yield from leaves(part, (*path, name))
+
+    return dict(leaves(state(plane, namespace), ()))
+
+
+def differing(one, other):
+    return {path for path in one.keys() | other.keys() if one.get(path) != other.get(path)}
+
+
+MISTAKES = (
+    "apply --server-side",
+    "delete secrets --all",
+    "apply",
+    "replace --force",
+    "set image deploy/web web=web:2",
+    "set env deploy/web MODE=test",
+    "delete service/web configmap/conf",
+    "label deploy,secrets --all tier=test",
+)
+SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 12))]
+
+
+@pytest.fixture(scope="module")
+def old_cluster(plane, request):
+    """A backup and a WAL, which are both younger than the application of each seed that runs."""
+    for seed in [item.callspec.params["seed"] for item in request.session.items if "old_cluster" in item.fixturenames]:
+        namespace = f"undo-seed-{seed}"
+        mistake = MISTAKES[seed % len(MISTAKES)]
+        plane.kubectl("create", "namespace", namespace)
+        apply(plane, namespace, *application(1), command=mistake if "apply" in mistake else "apply")
+        create(plane, "Secret", "owned", get(plane, "deploy/web", namespace), namespace, stringData={"key": PASSWORD})
+    wait_until(lambda: get(plane, "deploy/web", namespace)["status"].get("replicas"))
+    return grow_old(plane, "old")
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_action_in_an_old_and_busy_cluster_is_undone_and_nothing_else(plane, old_cluster, seed):
+    generator = random.Random(seed)
+    namespace = f"undo-seed-{seed}"
+    backup, wal = old_cluster
+    mistake = MISTAKES[seed % len(MISTAKES)]
+    before = dump(plane, namespace)
+    start = revision(plane)
+    if mistake.startswith(("apply", "replace")):
+        apply(plane, namespace, *generator.sample(application(2), 4), command=mistake)
+    else:
+        plane.kubectl(*mistake.split(), "-n", namespace)
+    end = revision(plane)
+    apply(plane, "default", settings(namespace))  # a second person, with the same tool
+    after = dump(plane, namespace)
+    changed = differing(before, after)
+    assert changed
+
+    autoscaler = ("--subresource=scale", "--field-manager=kube-controller-manager")  # a stand-in: there are no metrics
+    scale = json.dumps({"spec": {"replicas": generator.randint(2, 5)}})
+    plane.kubectl("patch", "deploy/web", "-n", namespace, *autoscaler, "-p", scale)
+    plane.kubectl("annotate", generator.choice(("deploy", "deploy,services")), "--all", "-n", namespace, "seen=yes")
+    if seed >= len(MISTAKES):
+        plane.kubectl("set", "image", "deploy/web", "web=web:3", "-n", namespace)
+    etcdctl(plane, "compact", str(revision(plane)))
+    last = dump(plane, namespace)
+    conflicts = changed & differing(after, last)
+    if conflicts:  # the Deployment has no other change, so it is not written, and keeps kubectl's copy
+        conflicts.add(("Deployment/shop/web", "metadata", "annotations", LAST_APPLIED_ANNOTATION))
+
+    listed = actions(plane, "-n", namespace, "--snapshot", backup, wal=wal)
+    chosen = [action for action in listed if any(start < change["revision"] <= end for change in action["changes"])]
+    with status_writes(plane, namespace):
+        results = [undo(plane, action, "--override=unproven-value") for action in reversed(chosen)]
+    expected = last | {path: before.get(path) for path in changed - conflicts}
+    assert not differing(expected, dump(plane, namespace)), results
+    assert any(ended.code for ended in results) == bool(conflicts), results
+    assert not [ended for ended in results if "delete -n default" in ended.out]
+    if conflicts:
+        assert any("changed again: spec.template.spec.containers[web].image" in ended.err for ended in results)
+        assert [undo(plane, action, "--override=unproven-value", "--replace").code for action in chosen] == [0]
+        assert not differing(last | {path: before.get(path) for path in changed}, dump(plane, namespace))
+    elif "apply" in mistake:
+        apply(plane, namespace, *application(4), command=mistake)  # the undo has not taken over the fields
 
 
 @pytest.mark.full
-def test_helm_uninstall_is_undone_and_helm_knows_the_release_again(plane, namespace, tmp_path):
-    def helm(*words):
+def test_uncordon_is_undone_although_the_node_controller_removed_its_taint(plane):
+    def is_tainted():
+        return "node.kubernetes.io/unschedulable" in str(get(plane, "node/drained")["spec"])
+
+    create(plane, "Node", "drained", spec={"unschedulable": True})
+    wait_until(is_tainted)
+    plane.kubectl("uncordon", "drained")
+    wait_until(lambda: not is_tainted())
+    ended = undo(plane, [action for action in actions(plane, "node/drained") if action["undo"]][-1])
+    spec = get(plane, "node/drained")["spec"]
+    plane.kubectl("delete", "node/drained")
+    assert (ended.code, spec.get("unschedulable")) == (0, True), ended
+
+
+@pytest.fixture
+def helm(plane, namespace, tmp_path):
+    """Runs Helm. The chart `web` has a pre-delete hook."""
+
+    def run(*words):
         argv = [provide_helm(), f"--kubeconfig={plane.kubeconfig}", f"--namespace={namespace}", *words]
         return subprocess.run(argv, check=True, capture_output=True, text=True, env={"HOME": str(tmp_path)}).stdout
 
-    helm("create", tmp_path / "web")
+    run("create", tmp_path / "web")
+    hook = settings("hook")
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-delete", "helm.sh/hook-delete-policy": "hook-succeeded"}
+    (tmp_path / "web/templates/hook.yaml").write_text(json.dumps(hook))
+    return run
+
+
+@pytest.mark.full
+def test_old_release_fails_without_a_backup_and_comes_back_with_one(plane, namespace, helm, tmp_path):
+    helm("install", "web", tmp_path / "web")
+    before = dump(plane, namespace)
+    backup, wal = grow_old(plane, "old-release")
+    helm("uninstall", "web")
+    action = actions(plane, "-n", namespace, wal=wal)[-1]
+    ended = undo(plane, action)
+    assert ended.code in (REFUSED, PARTLY_DONE), ended
+    assert f"services {namespace}/web" in ended.err, ended
+    ended = undo(plane, action, "--snapshot", backup, "--override=unproven-value")
+    assert (ended.code, differing(before, dump(plane, namespace))) == (0, set()), ended
+    helm("upgrade", "web", tmp_path / "web", "--set=replicaCount=2")
+
+
+@pytest.mark.full
+def test_used_namespace_is_not_offered_for_deletion(plane, namespace):
+    (action,) = actions(plane, "-n", namespace)
+    assert f"--context admin delete namespaces/{namespace}" in undo(plane, action).out
+    create(plane, "ConfigMap", "theirs", namespace=namespace)
+    result = json.loads(undo(plane, action, "--json").out)
+    assert (result["delete_commands"], result["kept"][0]["why"]) == ([], f"it holds configmaps {namespace}/theirs")
+
+
+@pytest.mark.full
+def test_helm_uninstall_is_undone_and_helm_knows_the_release_again(plane, namespace, helm, tmp_path):
     helm("install", "web", tmp_path / "web")
     helm("upgrade", "web", tmp_path / "web", "--set=replicaCount=2")
     before = state(plane, namespace)

@@ -58,7 +58,9 @@ class Cluster(ApiServer):
         return [list(action_lines(entry)) for entry in entries]
 
     def undo(self, first, last):
-        return plan_undo(self.found(first), RevisionRange(first, last), self.infer(), READER)
+        self.pause()
+        edits = list(find_edits(self.infer().writes(), b"/registry/", READER, {}))
+        return plan_undo(edits, RevisionRange(first, last), self.infer(), READER)
 
     def undo_last(self):
         return self.undo(*(edit.revision for edit in self.found().actions[-1].span))
@@ -150,6 +152,49 @@ def test_helm_uninstall_is_one_action_although_helm_waits():
     assert b'"deployed"' in undo.earlier[b"/registry/secrets/pay/sh.helm.release.v1.web.v1"]
 
 
+def test_every_write_in_the_range_is_reverted_left_for_a_reason_or_in_doubt():
+    cluster = Cluster()
+    for path in ("pay/a", "pay/b", "pay/synced", "shop/gone"):
+        cluster.put(f"configmaps/{path}")
+    cluster.pause(90)
+    first = cluster.put("configmaps/pay/a", data={"mode": "test"})
+    cluster.put("configmaps/pay/synced", "argocd-controller", {"mode": "test"})
+    cluster.put("pods/pay/web", CONTROLLERS, owner="replicasets/pay/web")
+    cluster.delete("configmaps/shop/gone")
+    undo = cluster.undo(first, cluster.put("configmaps/pay/b", data={"mode": "test"}))
+    assert {key.name: bool(one.doubt) for key, one in undo.targets.items()} == {"a": False, "b": False, "gone": True}
+    assert {why: names(keys) for why, keys in undo.left.items()} == {"by others": ["synced"], "by controllers": ["web"]}
+    assert not undo.neighbours
+
+
+@pytest.mark.parametrize(("manager", "is_needed"), [("kubectl-replace", True), (APPLY, False)])
+def test_creation_after_a_deletion_offers_the_joint_range(manager, is_needed):
+    cluster = Cluster()
+    cluster.put("configmaps/pay/conf", data={"mode": "live"})
+    cluster.pause()
+    cluster.delete("configmaps/pay/conf")
+    cluster.put("configmaps/pay/synced", "argocd-controller")
+    last = cluster.put("configmaps/pay/conf", manager, {"mode": "test"})
+    undo = cluster.undo(last, last)
+    assert [(one.joint, one.is_needed) for one in undo.neighbours] == [((last - 2, last), is_needed)]
+    assert names(undo.neighbours[0].between) == ["synced"]
+    assert "replaces the one that was deleted" in undo.created[0].objection
+    (target,) = cluster.undo(last - 2, last).targets.values()
+    assert [value["data"]["mode"] for value in target.steps[0]] == ["live", "test"]
+
+
+def test_hook_that_helm_ran_again_is_not_reverted():
+    cluster = Cluster()
+    hook = {"helm.sh/hook": "pre-upgrade"}
+    cluster.put("jobs/pay/migrate", "helm", {"image": "1.4"}, annotations=hook)
+    cluster.pause()
+    first = cluster.record("pending-upgrade", 2)
+    cluster.delete("jobs/pay/migrate")
+    cluster.put("jobs/pay/migrate", "helm", {"image": "1.5"}, annotations=hook)
+    undo = cluster.undo(first, cluster.record("deployed", 2))
+    assert (undo.targets, list(undo.left)) == ({}, ["to Helm's hooks, which have run"])
+
+
 def test_undo_tells_later_changes_created_objects_and_lost_values_apart():
     cluster = Cluster([(b"/registry/configmaps/pay/ancient", b"{}")])
     for name in ("again", "back", "once"):
@@ -168,7 +213,7 @@ def test_undo_tells_later_changes_created_objects_and_lost_values_apart():
         "back": "",
         "once": "",
     }
-    assert names(undo.created) == ["new"]
+    assert names(one.key for one in undo.created) == ["new"]
     assert cluster.undo_last().earlier == {b"/registry/configmaps/pay/ancient": LOST_VALUE}
 
 
