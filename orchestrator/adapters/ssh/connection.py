@@ -26,7 +26,7 @@ from tenacity import (
 
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.identities import offered_keys
-from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
+from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint, is_revoked
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError, read_file
@@ -44,6 +44,8 @@ from orchestrator.core.timeouts import (
 from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
+
+_ALGORITHM_OPTIONS = {"key exchange": "KexAlgorithms", "encryption": "Ciphers", "MAC": "MACs"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,10 +207,10 @@ class Connection:
                 if proxy:
                     proxy.stop()
 
-    async def _connect(self) -> asyncssh.SSHClientConnection:
+    async def _connect(self, certificate_fault: str = "") -> asyncssh.SSHClientConnection:
         tunnel = await self._via.ensure_connected() if self._via else None
         try:
-            check = HostKeyCheck(self.endpoint)
+            check = HostKeyCheck(self.endpoint, certificate_fault)
         except FileTooLargeError as error:
             reason = f"cannot read the known hosts in {error.filename}: {error.strerror}"
             raise SshError(Failure.LOGIN, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
@@ -221,6 +223,9 @@ class Connection:
                     on_failure.callback(proxy.stop)
                 connection = await self._login(check, tunnel, proxy)
             except (asyncssh.Error, OSError, ValueError) as error:
+                if fault := check.why_try_plain_key(error):  # asyncssh cannot fall back within one connection
+                    on_failure.close()
+                    return await self._connect(fault)
                 failure, reason = _classify_login_error(error, check)
                 if check.is_unknown_host:
                     self.host_key = fingerprint(check.presented_key) if check.presented_key else ""
@@ -288,16 +293,18 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
     # An OSError without a number, such as that of our proxy, has its cause only as text.
     otherwise = str(error) if isinstance(error, OSError) else "an SSH setting or key is invalid"
     text = reason_for(error, otherwise or CONNECTION_LOST)
-    if isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in text:
+    if is_revoked(error):
         return Failure.HOST_KEY, "host key revoked: a known_hosts file marks the key, or its CA, as @revoked"
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         return Failure.HOST_KEY, check.untrusted_key_message()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
         return Failure.HOST_KEY, check.untrusted_key_message()
+    if isinstance(error, asyncssh.KeyExchangeFailed) and (mismatch := _describe_algorithm_mismatch(text)):
+        return Failure.HOST_KEY, mismatch  # the host cannot prove its key, and no retry or other login helps
     if isinstance(error, asyncssh.PermissionDenied) and check.required_auth_method:
         return Failure.LOGIN, f"login refused: {check.second_factor_message()}"
     if isinstance(error, asyncssh.PermissionDenied | asyncssh.KeyImportError | asyncssh.KeyEncryptionError):
-        return Failure.LOGIN, f"login refused: {text}"
+        return Failure.LOGIN, f"login refused: {text.partition(' on host ')[0]}"
     if "too many authentication failures" in text.lower():
         return Failure.LOGIN, f"{text}: the ssh-agent offers too many keys; set `key:` and IdentitiesOnly"
     if isinstance(error, OSError) and error.filename:
@@ -305,6 +312,18 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
     if isinstance(error, TimeoutError):
         return Failure.UNREACHABLE, "no response in time"
     return Failure.UNREACHABLE, _describe_network_error(error) or text
+
+
+def _describe_algorithm_mismatch(text: str) -> str:
+    """Reword asyncssh's message, which lists all of our algorithms first. Return "" for any other message."""
+    match = re.match(r"No matching (.+) algorithm found, sent \S+ and received (\S+)", text)
+    if match is None or match[1] not in _ALGORITHM_OPTIONS:
+        return ""
+    offered = [name for name in match[2].split(",") if not name.startswith(("ext-info-", "kex-strict-"))]
+    return (
+        f"no {match[1]} algorithm is shared: the host offers {', '.join(offered)}; "
+        f"extend {_ALGORITHM_OPTIONS[match[1]]} in its sshd_config or in your ssh_config"
+    )
 
 
 def _describe_network_error(error: Exception) -> str:

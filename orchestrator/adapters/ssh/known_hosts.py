@@ -20,6 +20,7 @@ from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.text import agree
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",
@@ -33,7 +34,8 @@ _PLAIN_ALGORITHMS = (
 
 The order matters because a host has several keys, and `ssh` records only the first of them in known_hosts.
 """
-_CERTIFICATE_ALGORITHMS = tuple(f"{name}-cert-v01@openssh.com" for name in (*_PLAIN_ALGORITHMS, "ssh-rsa"))
+_CERTIFICATE_SUFFIX = "-cert-v01@openssh.com"
+_CERTIFICATE_ALGORITHMS = tuple(name + _CERTIFICATE_SUFFIX for name in (*_PLAIN_ALGORITHMS, "ssh-rsa"))
 _RSA_ALGORITHMS = ("rsa-sha2-256", "rsa-sha2-512", "ssh-rsa")
 """The algorithms for a key of type `ssh-rsa`. Every other type of key has one algorithm, which has the type's name."""
 
@@ -43,6 +45,10 @@ _Keys = Sequence[asyncssh.SSHKey]
 def fingerprint(key: asyncssh.SSHKey) -> str:
     """Return the fingerprint as ``ssh-keygen -l`` prints it: ``SHA256:`` and base64 without padding."""
     return key.get_fingerprint("sha256")
+
+
+def is_revoked(error: Exception) -> bool:
+    return isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in error.reason
 
 
 class HostKeyCheck(asyncssh.SSHClient):
@@ -55,9 +61,11 @@ class HostKeyCheck(asyncssh.SSHClient):
         presented_key: The key that the host presented, if it is in no known_hosts file.
         required_auth_method: The interactive login method that the host insists on, if any.
         known_hosts: The entries of the known_hosts files. There are none if the inventory pins keys.
+        certificate_fault: Why the previous try rejected the host's certificate. If set, only plain keys are requested.
     """
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: Endpoint, certificate_fault: str = "") -> None:
+        self.certificate_fault = certificate_fault
         self._endpoint = endpoint
         self._pins = frozenset(_pin_fingerprint(pin) for pin in endpoint.pins)
         self._address = ""
@@ -74,8 +82,10 @@ class HostKeyCheck(asyncssh.SSHClient):
         and would then disconnect before it could present its new key.
         """
         configured = _expand_algorithms(self._endpoint.settings.host_key_algorithms)
+        if self.certificate_fault:
+            configured = [name.removesuffix(_CERTIFICATE_SUFFIX) for name in configured]
         keys, ca_keys, _ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
-        preferred = list(_CERTIFICATE_ALGORITHMS if ca_keys else ())
+        preferred = list(_CERTIFICATE_ALGORITHMS if ca_keys and not self.certificate_fault else ())
         for key in keys:
             preferred += _RSA_ALGORITHMS if key.get_algorithm() == "ssh-rsa" else [key.get_algorithm()]
         if self._endpoint.settings.host_key_algorithms:
@@ -97,15 +107,24 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Return whether a known_hosts file or the inventory has the host's key. asyncssh calls this method."""
         if fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[0]):
             return True
-        self.presented_key, self._address = key, addr
+        self.presented_key = key
+        self._address = addr
         return fingerprint(key) in self._pins
 
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Return whether a known_hosts file has the CA of the host's certificate, which asyncssh then verifies."""
-        if fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[1]):
-            return True
-        self.presented_key, self._address = key, addr
-        return False
+        return fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[1])
+
+    def why_try_plain_key(self, error: Exception) -> str:
+        """Return what is wrong with the host's certificate, or "" if the login failed for another reason.
+
+        `ssh` judges such a host by its plain key, unless that key or the CA is revoked.
+        """
+        if not isinstance(error, asyncssh.HostKeyNotVerifiable) or is_revoked(error):
+            return ""
+        if self.presented_key or self.certificate_fault:
+            return ""
+        return error.reason.partition(" for host ")[0]
 
     @property
     def is_unknown_host(self) -> bool:
@@ -137,6 +156,11 @@ class HostKeyCheck(asyncssh.SSHClient):
         )
 
     def untrusted_key_message(self) -> str:
+        if self.certificate_fault:
+            return f"host certificate rejected ({self.certificate_fault}); {self._plain_key_message()}"
+        return self._plain_key_message()
+
+    def _plain_key_message(self) -> str:
         if self.presented_key is None:
             return "it has no host key of an accepted type"
         presented = f"{self.presented_key.get_algorithm()} {fingerprint(self.presented_key)}"
@@ -145,7 +169,8 @@ class HostKeyCheck(asyncssh.SSHClient):
         files = self._known_keys_by_file()
         if not files:
             return f"unknown host key {presented}; {self._advice_to_add()}"
-        known_keys = "; ".join(f"{path} has {', '.join(keys)}" for path, keys in files.items())
+        old_keys = dict.fromkeys(key for keys in files.values() for key in keys)  # several lines may have the same
+        known_keys = f"{' and '.join(map(str, files))} {agree(len(files), 'has', 'have')} {', '.join(old_keys)}"
         name = shlex.quote(self._known_hosts_name())
         delete_command = " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in files)
         return (
@@ -216,6 +241,8 @@ class _KnownHosts:
         """Return a host's trusted keys, its trusted CA keys and its revoked keys."""
         host = host.lower()
         keys, ca_keys, *_ = self._trusted.match(host, addr, port)
+        if ca_keys and not keys:  # a matching CA keeps asyncssh, but not `ssh`, from trying the name without its port
+            keys = self._trusted.match(host, addr, None)[0]
         return keys, ca_keys, [*self._revoked.match(host, addr, port)[0], *self._revoked.match(host, addr, None)[0]]
 
 

@@ -101,7 +101,7 @@ async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Ssh
     output = await connection_failure(host(server))
     new = fingerprint(server.directory / "host_key.pub")
     assert output.failure is Failure.HOST_KEY
-    assert "changed" in output.detail and old in output.detail and new in output.detail
+    assert "changed" in output.detail and output.detail.count(old) == 1 and new in output.detail
     remove_command = output.detail.partition("delete the old key (")[2].partition(")")[0]
     assert remove_command == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {shlex.quote(str(server.known_hosts))}"
     subprocess.run(shlex.split(remove_command), check=True, capture_output=True)
@@ -135,6 +135,60 @@ async def test_host_certificate_needs_a_trusted_ca_and_the_hosts_name(
     for entries in (f"@cert-authority * {other_ca}", f"@cert-authority * {ca}@revoked * {ca}", f"* {ca}"):
         server.known_hosts.write_text(entries)
         assert (await connection_failure(host(server))).failure is Failure.HOST_KEY
+
+
+@pytest.mark.parametrize(
+    ("signer", "options", "fault"),
+    [
+        ("ca", "-n another-name", "principal mismatch"),
+        ("ca", "-n 127.0.0.1 -V 20200101:20200102", "expired"),
+        ("other", "-n 127.0.0.1", "CA key is not trusted"),
+    ],
+)
+async def test_unfit_certificate_falls_back_to_the_plain_key_as_in_ssh(
+    server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, signer: str, options: str, fault: str
+) -> None:
+    keys = {name: make_key(tmp_path / name) for name in ("ca", "other")}
+    public = server.directory / "host_key.pub"
+    subprocess.run(["ssh-keygen", "-qs", tmp_path / signer, "-h", "-I", "test", *options.split(), public], check=True)
+    monkeypatch.setattr("tests.integration.ssh.sshd.CONFIG", f'HostCertificate "{{folder}}/host_key-cert.pub"{CONFIG}')
+    server.stop()
+    server.start()
+    known = server.known_hosts.read_text()
+    ssh = ["ssh", "-F", "none", "-o", "BatchMode=yes", "-o", f'UserKnownHostsFile="{server.known_hosts}"']
+    ssh += ["-o", "UpdateHostKeys=no", "-i", str(server.key), "-p", str(server.port), "127.0.0.1", "true"]
+    refusals = {
+        known: "",
+        f"127.0.0.1 {public.read_text()}": "",
+        "": f"{fault}); unknown host key ssh-ed25519 {fingerprint(public)}",
+        f"* {keys['other']}": f"host key changed: it shows ssh-ed25519 {fingerprint(public)}",
+        f"{known}@revoked * {keys[signer]}": "host key revoked",
+        f"{known}@revoked * {public.read_text()}": "host key revoked",
+    }
+    for entries, refusal in refusals.items():
+        server.known_hosts.write_text(f"@cert-authority * {keys['ca']}{entries}")
+        by_ssh = subprocess.run(ssh, check=False, capture_output=True, stdin=subprocess.DEVNULL)
+        assert by_ssh.returncode == (255 if refusal else 0), (entries, by_ssh.stderr)
+        if refusal:
+            assert refusal in (await connection_failure(host(server))).detail
+        else:
+            async with connect(host(server)) as (_, remote):
+                assert await echo_hello(remote) == "hello\n"
+
+
+@pytest.mark.parametrize(
+    ("option", "ours", "theirs"),
+    [("KexAlgorithms", "ecdh-sha2-nistp256", "curve25519-sha256"), ("Ciphers", "aes128-ctr", "aes256-ctr")],
+)
+async def test_lack_of_a_shared_algorithm_is_named(
+    server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, option: str, ours: str, theirs: str
+) -> None:
+    monkeypatch.setattr("tests.integration.ssh.sshd.CONFIG", f"{option} {theirs}{CONFIG}")
+    server.stop()
+    server.start()
+    (tmp_path / "config").write_text(f"{option} {ours}\n")
+    output = await connection_failure(host(server, config=str(tmp_path / "config")))
+    assert f"algorithm is shared: the host offers {theirs}; extend {option}" in output.detail
 
 
 async def test_operators_hashed_known_hosts_are_read_despite_a_broken_line(sshd: Sshd, home: Path) -> None:
