@@ -125,7 +125,7 @@ class LiveReporter:
             return Text(f"{total} since the start", style="dim")
         heading = Text(no_wrap=True, overflow="ellipsis")
         heading.append(self._board.heading, style="bold")
-        heading.append(f"  {format_duration(self._board.elapsed_s)} of {total}  ", style="dim")
+        heading.append(f"  {format_duration(self._board.elapsed_s)} ({total} elapsed)  ", style="dim")
         return heading.append(self._board.activity)
 
     def _print_phase_end(self, result: str) -> None:

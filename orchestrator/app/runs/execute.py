@@ -51,7 +51,7 @@ from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.down import Component, still_down
 from orchestrator.core.runs.result import RunResult
-from orchestrator.core.runs.timeline import Event, find_outage, merge_events
+from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
 from orchestrator.core.text import join_names, parse_rate
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
@@ -154,7 +154,10 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
         late=cluster.late,
         stop=cluster.stop,
     )
-    _count_earlier_outage(coordinator, merge_events(read_journal(journal.directory), attempt.past))
+    events = merge_events(read_journal(journal.directory), attempt.past)
+    _count_earlier_outage(coordinator, events)
+    began_s = cluster.clock.time() - (cluster.clock.monotonic() - cluster.started_s)
+    coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
     try:
         return await _execute_and_verify(cluster, coordinator, journal)
     finally:

@@ -55,14 +55,13 @@ class CompletedRun(Summary, Suggesting):
     report: str = ""
 
     def lines(self) -> Lines:
-        plan, result, total_s, served = self.plan, self.result, self.total_s, self.served
+        plan = self.plan
+        result = self.result
+        served = self.served
         lines = [("result", _verdict(plan, result))]
         if plan.snapshot:
             lines.append(("outage", _describe_outage(plan, result)))
-        is_resumed = (
-            result.outage_s is not None and result.outage_s > total_s
-        )  # an earlier attempt stopped the services
-        lines.append(("this attempt" if is_resumed else "total time", format_duration(total_s)))
+        lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
         if plan.restored:
             lines += _proof_lines(plan, plan.restored, result)
         elif proof := result.proof:
@@ -231,6 +230,11 @@ def _verdict(plan: Plan, result: RunResult) -> str:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
         verdict += "; the cluster has no quorum, as before that run" if plan.snapshot_path else ""
     return f"{verdict}; not all workers are restarted" if result.failed_workers else verdict
+
+
+def _describe_total_time(earlier_s: float, attempt_s: float) -> str:
+    total = format_duration(earlier_s + attempt_s)
+    return f"{total} since the first attempt began; this one took {format_duration(attempt_s)}" if earlier_s else total
 
 
 def _describe_outage(plan: Plan, result: RunResult) -> str:

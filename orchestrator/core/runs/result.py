@@ -83,6 +83,7 @@ class RunResult:
         etcd_up_at_s: When every member was running again and verified.
         paused_s: The time spent restoring persistent volumes. This pause does not count as outage.
         dwell_s: The time spent watching the stopped services to make sure that they stay down.
+        earlier_s: The time from the start of the first attempt to the start of this one.
     """
 
     proof: Proof | None = None
@@ -96,6 +97,7 @@ class RunResult:
     etcd_up_at_s: float | None = None
     paused_s: float = 0.0
     dwell_s: float = 0.0
+    earlier_s: float = 0.0
 
     @property
     def outage_s(self) -> float | None:

@@ -121,6 +121,12 @@ def step_spans(events: Iterable[Event]) -> tuple[StepSpan, ...]:
     return tuple(by_attempt.values())
 
 
+def seconds_before(attempt: str, began_s: float, events: Iterable[Event]) -> float:
+    """Return how old the run was when an attempt began, at the Unix time ``began_s``. It is 0 for the first one."""
+    times_s = [event_time(event) for event in events if event.get("attempt", attempt) != attempt]
+    return began_s - min((began_s, *filter(None, times_s)))
+
+
 def find_outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
     """Return the outage of a run, or None if the run has stopped nothing.
 

@@ -38,7 +38,7 @@ def test_one_line_per_host(reporter: LiveReporter, clock: ManualClock) -> None:
         reporter.transfer_progress("master-1", 100 * MIB, 400 * MIB)
         reporter.step("master-2", "stage.push/master-2", "done")
         assert _screen(reporter) == [
-            "phase 3/13 stage  4s of 4s  copy the snapshot to every master",
+            "phase 3/13 stage  4s (4s elapsed)  copy the snapshot to every master",
             "master-1  25% of 400.0 MiB, 25.0 MiB/s, 12s left                            4s",
             "master-2  done                                                              4s",
             "master-3",
@@ -54,7 +54,7 @@ def test_barrier_shows_reasons(reporter: LiveReporter, clock: ManualClock) -> No
         clock.now_s += 3
         reporter.waiting("stop", {"master-2": "port 2380 still listens"})
         assert _screen(reporter) == [
-            "phase 5/13 stop  3s of 3s  all steps have ended; checking every host",
+            "phase 5/13 stop  3s (3s elapsed)  all steps have ended; checking every host",
             "master-1  done                                                              0s",
             "master-2  waiting: port 2380 still listens                                  0s",
         ]

@@ -17,7 +17,8 @@ from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import RunStatus, holder_lines
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState
-from orchestrator.core.runs.timeline import Outage
+from orchestrator.core.runs.timeline import Outage, seconds_before
+from orchestrator.core.text import format_utc
 from tests.support import builders
 from tests.support.next_steps import render_after
 from tests.support.screens import Printed
@@ -46,9 +47,12 @@ def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
     assert "cluster id" not in text
 
 
-def test_outage_longer_than_attempt_is_explained(printed: Printed) -> None:
-    text = printed(print_result, CompletedRun(builders.plan(), good_result(), 20.0, render=render_after()), width=200)
-    assert "this attempt  20s\n" in text
+def test_total_time_covers_all_attempts() -> None:
+    events = [{"attempt": "1-a", "at_utc": format_utc(1000)}, {"attempt": "2-b", "at_utc": format_utc(1101)}]
+    assert seconds_before("1-a", 1000.5, events[:1]) == 0
+    result = RunResult(earlier_s=seconds_before("2-b", 1100, events))
+    lines = dict(CompletedRun(builders.plan(), result, 20.0, render=render_after()).lines())
+    assert lines["total time"] == "2m since the first attempt began; this one took 20s"
 
 
 def test_result_without_worker_restart(printed: Printed) -> None:
