@@ -106,6 +106,7 @@ class ActionFinder:
     _by_uid: dict[str, Action] = field(default_factory=dict)
     _deleted_uids: dict[str, Action | None] = field(default_factory=dict)
     _deleting: dict[ObjectKey, Action] = field(default_factory=dict)
+    _last_joined: Action | None = None
 
     def add_all(self, edits: Iterable[Edit]) -> ActionFinder:
         for edit in edits:
@@ -166,10 +167,16 @@ class ActionFinder:
             action.named_followers.append(edit)
 
     def _join_burst(self, edit: Edit) -> Action:
-        action = self._helm_action(edit) or self._replacing_action(edit) or self._author_action(edit)
+        action = (
+            self._transaction_action(edit)
+            or self._helm_action(edit)
+            or self._replacing_action(edit)
+            or self._author_action(edit)
+        )
         if action is None:
             action = self._begin_action(edit)
             self._by_author[_burst_name(edit)] = action
+        self._last_joined = action
         action.edits.append(edit)
         action.keys.add(edit.key)
         if edit.uid:
@@ -184,6 +191,12 @@ class ActionFinder:
         if edit.revision >= self.first:
             self.actions.append(action)
         return action
+
+    def _transaction_action(self, edit: Edit) -> Action | None:
+        """Keep the writes of one etcd transaction together: an undo names revisions, and so cannot part them."""
+        action = self._last_joined
+        is_known = edit.revision > 0 and edit.write.is_exact
+        return action if action and is_known and action.edits[-1].revision == edit.revision else None
 
     def _helm_action(self, edit: Edit) -> Action | None:
         """Return the Helm command that made the write. This also attributes its deletions."""

@@ -234,3 +234,15 @@ def test_brief_action_counts_the_changes_that_it_leaves_out():
     for number in range(23):
         cluster.put(f"configmaps/pay/conf-{number}")
     assert cluster.lines(is_brief=True)[0][-3:-1] == ["  + configmap pay/conf-19", "  and 3 more; --json lists them"]
+
+
+def test_writes_of_one_transaction_are_one_action():
+    cluster = Cluster()
+    for number, name in enumerate("aba"):
+        cluster.put(f"configmaps/pay/{name}", data={"number": str(number)})
+    cluster.pause()
+    edits = find_edits(cluster.infer().writes(), b"/registry/", READER, {})
+    first, second, third = [edit for edit in edits if edit.key.resource == "configmaps"]
+    assert len(ActionFinder().add_all((first, second, third)).actions) == 2
+    third.write = third.write._replace(revision=second.revision)
+    assert len(ActionFinder().add_all((first, second, third)).actions) == 1
