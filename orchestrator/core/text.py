@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import TypeVar, overload
 
@@ -75,6 +75,26 @@ def join_names(names: Sequence[str]) -> str:
 def one_per_line(heading: str, texts: Sequence[str]) -> str:
     """Format a single text as `heading: text`, and several texts as indented lines below the heading."""
     return f"{heading}: {texts[0]}" if len(texts) == 1 else "\n  ".join((f"{heading}:", *texts))
+
+
+def split_reason(host: str, reason: str) -> tuple[str, str]:
+    """Split a host's error into who failed and why. An error from SSH contains `HOST (ADDRESS): `."""
+    match = re.search(rf"(?:^|(?<=: ))({re.escape(host)}(?: \(\S+\))?): ", reason)
+    return (match[1], reason[: match.start()] + reason[match.end() :]) if match else (host, reason)
+
+
+def hosts_by_cause(reasons: Mapping[str, str]) -> dict[str, str]:
+    """Return each distinct cause in the hosts' errors, with the list of the hosts that it affects."""
+    groups: dict[str, list[str]] = {}
+    for host, reason in sorted(reasons.items()):
+        who, cause = split_reason(host, reason)
+        groups.setdefault(cause, []).append(who)
+    return {cause: join_names(hosts) for cause, hosts in groups.items()}
+
+
+def group_reasons(reasons: Mapping[str, str]) -> list[str]:
+    """Format the hosts' errors as `HOSTS: CAUSE`, with each cause once."""
+    return [f"{hosts}: {cause}" for cause, hosts in hosts_by_cause(reasons).items()]
 
 
 def join_lines(text: str) -> str:

@@ -14,7 +14,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
-from orchestrator.core.text import one_per_line, with_advice
+from orchestrator.core.text import group_reasons, one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
 from orchestrator.errors import (
     LoginError,
@@ -141,8 +141,8 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
     """
     if not failures:
         return
-    messages = [_with_host_prefix(name, unreachable_reason(output)) for name, output in failures.items()]
-    message = messages[0] if len(messages) == 1 else one_per_line(f"cannot examine {len(messages)} hosts", messages)
+    messages = group_reasons({name: unreachable_reason(output) for name, output in failures.items()})
+    message = messages[0] if len(messages) == 1 else one_per_line(f"cannot examine {len(failures)} hosts", messages)
     refused = [output for output in failures.values() if output.failure in _LOGIN_FAILURES]
     error_class: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
     if all(output.failure is Failure.TIMEOUT for output in failures.values()):
@@ -162,10 +162,6 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
 
 def unreachable_reason(output: Output) -> str:
     return output.detail or str(output.failure)
-
-
-def _with_host_prefix(host: str, detail: str) -> str:
-    return detail if detail.startswith(host) else f"{host}: {detail}"
 
 
 async def _gather_facts(

@@ -6,7 +6,7 @@ from orchestrator.app.backups.salvage_remains import Remains
 from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.backups.salvage_search import Salvaged, Search
 from orchestrator.core.replay.sources import in_order_of_preference
-from orchestrator.core.text import printable
+from orchestrator.core.text import group_reasons, printable
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import NextStep, OrchestratorError, RefusedError, suggest_command, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -51,7 +51,7 @@ def nothing_salvaged_error(
     search: Search, remains: Remains, request: SalvageRequest, observation: Observation
 ) -> OrchestratorError:
     reasons = {**remains.failed, **search.unused, **observation.reasons}
-    text = "; ".join(f"{name}: {reason}" for name, reason in reasons.items())
+    text = "; ".join(group_reasons(reasons))
     message = f"nothing salvaged: {printable(text) or 'no database and no WAL was found'}"
     tried = f"{request.only_host}:{request.directory}"
     others = [other for other in _other_choices(search, observation) if other.base.selector != tried]

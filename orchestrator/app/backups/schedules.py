@@ -37,7 +37,13 @@ from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import ScheduleChange, ScheduleStatus
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.text import join_lines, one_per_line, pluralize, printable
+from orchestrator.core.text import (
+    group_reasons,
+    join_lines,
+    one_per_line,
+    pluralize,
+    printable,
+)
 from orchestrator.core.times import parse_period
 from orchestrator.errors import (
     OrchestratorError,
@@ -117,7 +123,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     refusals.refuse_blocked(fault for facts in facts_by_master.values() for fault in facts.faults)
     installed, unreachable = await query_schedules(cluster)
     if unreachable:
-        reasons = [f"{host}: {reason}" for host, reason in unreachable.items()]
+        reasons = group_reasons(unreachable)
         raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
     templates = read_templates()
     desired: dict[str, dict[str, str]] = {name: {} for name in masters}

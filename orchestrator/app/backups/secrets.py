@@ -25,7 +25,12 @@ from orchestrator.core.backups.host_files import (
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.text import format_size, strip_controls, truncate_list
+from orchestrator.core.text import (
+    format_size,
+    group_reasons,
+    strip_controls,
+    truncate_list,
+)
 from orchestrator.distros.host_files import config_paths
 from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
@@ -58,7 +63,7 @@ async def store_secrets_archive(
     files, failed = await _read_hosts(cluster, directories)
     failed |= {host.name: "no response" for host in hosts if host.name not in directories}
     if not files:
-        reasons = "; ".join(f"{host}: {reason}" for host, reason in failed.items())
+        reasons = "; ".join(group_reasons(failed))
         raise UnprovenError(
             f"the snapshot is stored, but no master's files could be read: {reasons}", suggest_command("check")
         )

@@ -40,7 +40,7 @@ from orchestrator.core.backups.locations import Destination
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.report.backups import BackupResult
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import group_reasons, pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd import keyspace
@@ -188,7 +188,7 @@ async def _take_snapshots(
         failed |= {host: "no response, or no quorum" for host in parts if host not in tried and host not in failed}
     if snapshots:
         return snapshots, failed
-    reasons = [f"{host}: {reason}" for host, reason in failed.items()]
+    reasons = group_reasons(failed)
     if backup_candidates(facts_by_host):
         raise OrchestratorError(f"backup failed: {'; '.join(reasons)}")  # `check` would suggest a backup
     raise RefusedError(f"backup failed: {'; '.join(('no member responds', *reasons))}", suggest_command("check"))

@@ -23,6 +23,7 @@ from orchestrator.core.hosts.api_calls import (
 from orchestrator.core.hosts.completion import admin_kubeconfigs
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.model.outcome import Failure
+from orchestrator.core.text import group_reasons
 from orchestrator.errors import UnreachableError, suggest_command
 
 _MAY_DO_EVERYTHING = ApiRequest(
@@ -93,7 +94,7 @@ async def _find_among_connected(session: Session, cluster: Cluster) -> HostApiCl
         declared.keys() & cluster.remotes.keys(), all_must_answer=False, with_members=False
     )
     refusals.refuse_claimed(observation)
-    faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
+    faults = group_reasons(observation.reasons)
     restricted: list[HostApiClient] = []
     for name, facts in observation.facts_by_host.items():
         if not facts.api.is_installed:

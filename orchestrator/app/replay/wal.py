@@ -22,7 +22,7 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, parse_wal_listing
-from orchestrator.core.text import join_lines, printable
+from orchestrator.core.text import hosts_by_cause, join_lines, printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
@@ -57,7 +57,8 @@ class WalAccess:
     @property
     def unread_note(self) -> str:
         """A note about the masters whose WALs could not be listed; empty if there are none."""
-        return "; ".join(f"the WAL of {host} was not read ({reason})" for host, reason in self.unread.items())
+        causes = hosts_by_cause(self.unread)
+        return "; ".join(f"the WAL of {hosts} was not read ({cause})" for cause, hosts in causes.items())
 
     async def read(
         self,

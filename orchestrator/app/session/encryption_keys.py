@@ -12,6 +12,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.model.call import Script
+from orchestrator.core.text import group_reasons
 from orchestrator.core.timeouts import API_REQUEST_S
 from orchestrator.errors import OrchestratorError, UsageError
 
@@ -47,7 +48,8 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
     """
     hosts = {host.name for host in cluster.inventory.hosts_to_stop}
     observation = await cluster.observe(hosts & cluster.remotes.keys(), all_must_answer=False, with_members=False)
-    key_sets, faults = list[EncryptionKeys](), [f"{name}: {reason}" for name, reason in observation.reasons.items()]
+    key_sets: list[EncryptionKeys] = []
+    faults = group_reasons(observation.reasons)
     for name, facts in observation.facts_by_host.items():
         if facts.api.encryption:
             try:

@@ -39,7 +39,7 @@ from orchestrator.core.backups.schedules import backup_directory, schedule_file_
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import BackupList
-from orchestrator.core.text import format_utc, join_names, printable
+from orchestrator.core.text import format_utc, group_reasons, join_names, printable
 from orchestrator.errors import NextStep, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotError, SnapshotFault
 from orchestrator.formats import FormatError
@@ -223,7 +223,7 @@ async def list_scheduled_backups(cluster: Cluster) -> dict[HostLocation, tuple[S
     """Return the cluster's backups in the directory of each master's schedule."""
     name = cluster.inventory.cluster
     schedules, unreachable = await query_schedules(cluster)
-    _warn_skipped(cluster.reporter, (f"the backups on {host}: {reason}" for host, reason in unreachable.items()))
+    _warn_skipped(cluster.reporter, (f"the backups on {reason}" for reason in group_reasons(unreachable)))
     locations = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
     listings = await asyncio.gather(
         *(

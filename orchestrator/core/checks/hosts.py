@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.completion import find_kubeconfig
@@ -10,6 +11,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
+from orchestrator.core.text import split_reason
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE
 
 NEEDED_TOOLS = frozenset(
@@ -49,20 +51,24 @@ def unreachable_host_findings(
     """Report the hosts that did not respond, except for masters that are left out as lost.
 
     ``errors`` maps each such host to its error message. ``slow`` names those that are reachable but timed out.
+    Hosts that share a cause get equal findings, which the screen shows as one.
     """
+    causes = {name: split_reason(name, error)[1] for name, error in errors.items()}
+    counts = Counter((host.role, causes.get(host.name)) for host in inventory.hosts)
     for host in inventory.hosts:
         if host.name not in errors or host.role is Role.LEFT_OUT:
             continue
+        is_shared = counts[host.role, causes[host.name]] > 1
+        reason = causes[host.name] if is_shared else errors[host.name]
         if host.name in slow:
-            finding = block(
-                "slow-host", host.name, f"the host is reachable, but slow: {errors[host.name]}", SLOW_HOST_ADVICE
-            )
+            finding = block("slow-host", host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
-            what = f"unreachable ({errors[host.name]}): a restore stays open until this worker is restarted"
-            yield warn("worker-silent", host.name, what, f"if it is gone for good, skip it: --without {host.name}")
+            what = f"unreachable ({reason}): a restore stays open until this worker is restarted"
+            remedy = f"if it is gone for good, skip it: --without {'HOST' if is_shared else host.name}"
+            yield warn("worker-silent", host.name, what, remedy)
         else:
-            yield block("no-answer", host.name, f"the host is unreachable: {errors[host.name]}", UNREACHABLE_REMEDY)
+            yield block("no-answer", host.name, f"the host is unreachable: {reason}", UNREACHABLE_REMEDY)
 
 
 def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:

@@ -29,7 +29,14 @@ from orchestrator.core.report.backup_documents import (
 )
 from orchestrator.core.report.findings import restore_warnings
 from orchestrator.core.report.output import Lines, Result, Suggesting, Summary
-from orchestrator.core.text import format_size, format_utc, join_names, pluralize, printable
+from orchestrator.core.text import (
+    format_size,
+    format_utc,
+    group_reasons,
+    join_names,
+    pluralize,
+    printable,
+)
 from orchestrator.errors import NextStep, OrchestratorError, UnprovenError, suggest_command
 
 
@@ -103,7 +110,7 @@ class BackupResult(Summary):
             lines.append(
                 ("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes")
             )
-        lines += [("not from", f"{host}: {reason}") for host, reason in self.failed.items()]
+        lines += [("not from", reason) for reason in group_reasons(self.failed)]
         lines += [("compared", self.comparison.description)] if self.comparison else []
         lines += [("removed", name) for name in self.removed]
         if self.removed and self.keeps_versions:
@@ -286,7 +293,7 @@ def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:
     """Return labelled lines about the archive of the masters' secrets: its location, and the masters in it."""
     files = pluralize(sum(archive.files.values()), "file")
     lines = [("secrets", f"{archive.path} ({format_size(archive.size_bytes)}), {files} of {', '.join(archive.files)}")]
-    return (*lines, *(("no secrets of", f"{host}: {reason}") for host, reason in archive.failed.items()))
+    return (*lines, *(("no secrets of", reason) for reason in group_reasons(archive.failed)))
 
 
 def backup_rows(

@@ -32,11 +32,7 @@ def test_failed_masters_raise_matching_error_and_remedy(
     with pytest.raises(error) as raised:
         raise_if_unreachable(outputs)
     assert raised.value.exit_code == code
-    heading, lines = f"cannot examine {len(outputs)} hosts:", [f"  {name}: why" for name in outputs]
-    message_lines = raised.value.message.splitlines()
-    assert (
-        message_lines[0].startswith("master-0: why") if len(outputs) == 1 else message_lines[:-1] == [heading, *lines]
-    )
+    assert raised.value.message.startswith(f"{', '.join(outputs)}: why")
     assert remedy in raised.value.message
     assert "connection" not in raised.value.message or remedy == "--without HOST"
     assert raised.value.next_step == (suggest_command("check") if Failure.UNREACHABLE in failures else None)
@@ -65,3 +61,9 @@ def test_clock_offset_excludes_network_delay(first: str, last: str, offset_s: fl
     assert _clock_offset_s({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(
         offset_s, nan_ok=True
     )
+
+
+def test_each_cause_of_failure_has_one_line() -> None:
+    causes = {"m1": "no key", "m2": "refused", "m3": "no key"}
+    with pytest.raises(LoginError, match=r"^cannot examine 3 hosts:\n  m1, m3: no key\n  m2: refused\n"):
+        raise_if_unreachable({name: failed_output(Failure.LOGIN, cause) for name, cause in causes.items()})
