@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.documents import InitDocument
 from orchestrator.core.report.output import Lines, Suggesting, Summary
-from orchestrator.core.text import join_names
+from orchestrator.core.text import group_reasons, join_names
 from orchestrator.errors import suggest_command
 
 
@@ -44,11 +44,15 @@ class InitResult(Summary, Suggesting):
             "chose",
             "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back",
         )
+        if draft.reboots_workers:
+            yield "chose", "`restart: reboot`: a restore reboots every worker, without a drain; `pods` avoids that"
+        else:
+            yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
         for sentence in draft.left_out:
             yield "left out", sentence
         for sentence in self.unknown:
             yield "unknown", sentence
-        for reason in self.unreachable.values():
+        for reason in group_reasons(self.unreachable):
             yield "no login", reason
 
     def document(self) -> InitDocument:

@@ -1,0 +1,21 @@
+"""`init` names the choices that it has written to the inventory."""
+
+from __future__ import annotations
+
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.inventory.draft import Draft, DraftHost, render_draft
+from orchestrator.core.inventory.values import parse_login
+from orchestrator.core.report.init_result import InitResult
+
+
+def test_worker_reboots_are_announced() -> None:
+    draft = Draft(
+        cluster="prod",
+        distribution="kublr",
+        login=parse_login("root@m1"),
+        key="",
+        masters=(DraftHost("m1", "10.0.0.1"),),
+    )
+    choices = [text for label, text in InitResult("prod.yml", draft, {}, ()).lines() if label == "chose"]
+    assert choices[1].startswith("`restart: reboot`: a restore reboots every worker")
+    assert "restart: reboot " in render_draft(draft, read_templates())
