@@ -47,13 +47,19 @@ class Member:
         result: dict[str, Any] = json.loads(body)
         return result
 
-    def put(self, pairs: Mapping[str, bytes]) -> None:
-        """Write all pairs in batches. Raises MemberUnavailableError."""
+    def put(self, pairs: Mapping[str, bytes], *, are_new: bool = False) -> None:
+        """Write all pairs in batches. Raises MemberUnavailableError.
+
+        With ``are_new``, a batch requires that its first key is absent. An API server creates objects under this
+        condition, and only that tells a creation from an update in the WAL.
+        """
         puts = [
             {"request_put": {"key": _encoded(key.encode()), "value": _encoded(value)}} for key, value in pairs.items()
         ]
         for start in range(0, len(puts), OPERATIONS_PER_TXN):
-            self._write({"success": puts[start : start + OPERATIONS_PER_TXN]})
+            batch = puts[start : start + OPERATIONS_PER_TXN]
+            is_absent = {"key": batch[0]["request_put"]["key"], "target": "MOD", "mod_revision": 0}
+            self._write({"compare": [is_absent] if are_new else [], "success": batch})
 
     @retry(
         retry=retry_if_exception_type(MemberUnavailableError),

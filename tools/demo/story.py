@@ -25,7 +25,7 @@ from tools.demo.cluster import NAME, Cluster, NotUpError, hosts
 from tools.demo.etcd import MemberUnavailableError
 from tools.demo.host_files import DATA
 from tools.demo.hosts import DirectorySite, Host, NamespaceSite
-from tools.demo.paths import display_path, quoted
+from tools.demo.paths import display_path
 from tools.demo.runbook_operator import UnexpectedOutputError
 
 PREFIX = "/registry/configmaps/demo/"
@@ -110,7 +110,7 @@ class DemoScenario:
             f"Writing {self.keys} ConfigMaps, then making a backup with Kublr's own command on {first.name}."
         )
         backed_up = configmaps("before", self.keys)
-        await asyncio.to_thread(self.cluster.member(first).put, backed_up)
+        await asyncio.to_thread(self.cluster.member(first).put, backed_up, are_new=True)
         kublr = self.cluster.site.on_host(first, "/opt/kublr/bin/kublr")
         backup = self.cluster.site.on_host(first, "/root/backup.db")
         await self.cluster.run(first, f"{kublr} etcd backup --file {backup}")
@@ -129,9 +129,10 @@ class DemoScenario:
         )
         changed = configmaps("before", WRITES_AFTER_BACKUP, mode="test")
         member = self.cluster.member(self.cluster.masters[0])
-        written = configmaps("after", WRITES_AFTER_BACKUP) | changed
-        await asyncio.to_thread(member.put, written)
-        return written
+        created = configmaps("after", WRITES_AFTER_BACKUP)
+        await asyncio.to_thread(member.put, created, are_new=True)
+        await asyncio.to_thread(member.put, changed)
+        return created | changed
 
     async def show_changes(self) -> None:
         self.print_heading("What happened to one of them, and when. etcd's write-ahead log tells:")
@@ -222,22 +223,22 @@ class DemoScenario:
                 raise ScenarioError(f"the ConfigMaps on {host.name} are not {description}")
 
     def greeting_values(self) -> Mapping[str, object]:
-        """Return the values for the placeholders in a shell's greeting."""
+        """Return the values for the placeholders in a shell's greeting. Paths are relative to the laptop's home."""
         cluster = self.cluster
-        known_hosts = display_path(cluster.ssh / "known_hosts")
-        if " " in known_hosts:
-            known_hosts = f'"{known_hosts}"'  # ssh splits the option's value at blanks
         return {
             "address": cluster.masters[0].address,
-            "inventory": quoted(cluster.inventory),
-            "key": quoted(cluster.ssh / "id_ed25519"),
-            "known_hosts": shlex.quote(known_hosts),
+            "inventory": os.path.relpath(cluster.inventory, cluster.laptop),
+            "key": os.path.relpath(cluster.ssh / "id_ed25519", cluster.laptop),
+            "known_hosts": os.path.relpath(cluster.ssh / "known_hosts", cluster.laptop),
             "port": cluster.site.ssh_port,
-            "snapshot": quoted(self.snapshot),
+            "snapshot": os.path.relpath(self.snapshot, cluster.laptop),
         }
 
     async def open_shell(self, greeting: str) -> None:
-        """Open a shell for the user on the simulated laptop, which can reach the hosts."""
+        """Open a shell for the user on the simulated laptop, which can reach the hosts.
+
+        It starts in the laptop's home, which every demo creates anew, so that `init` leaves no file in the clone.
+        """
         bin_directory = self.cluster.laptop / "bin"
         bin_directory.mkdir(exist_ok=True)
         script = bin_directory / "orchestrator"
@@ -246,7 +247,8 @@ class DemoScenario:
         script.chmod(0o755)
         self.print_line(greeting.format(**self.greeting_values()))
         shell = os.environ.get("SHELL", "/bin/sh")
-        process = await asyncio.create_subprocess_exec(shell, env={**self.environment(), "PS1": "demo$ "})
+        environment = {**self.environment(), "PS1": "demo$ "}
+        process = await asyncio.create_subprocess_exec(shell, cwd=self.cluster.laptop, env=environment)
         await process.wait()
 
 

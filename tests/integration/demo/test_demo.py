@@ -83,6 +83,7 @@ def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) ->
     assert len(re.findall(r"master-\d: 700 of 700 ConfigMaps as before the disaster, 0 others", output)) == 3
     changes = output.partition("$ orchestrator changes")[2].partition("Disaster")[0]
     assert re.search(r"\d\d:\d\d:\d\dZ", changes) and " ? " not in changes, changes
+    assert "+ configmap demo/before-00000" in changes and "unknown" not in changes, changes
     assert "in its own namespaces" not in output
     assert {path.name for path in directory.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
@@ -112,11 +113,13 @@ def test_newcomer_restores_without_reading_the_docs(directory: Path) -> None:
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
 
 
-def test_yourself_opens_a_shell_before_the_restore(directory: Path) -> None:
+def test_yourself_opens_a_shell_before_the_restore(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHELL", "pwd")
     with demo(directory, "--keys", "100", "--yourself", "--keep") as process:
         output, _ = process.communicate(timeout=10 * SCENARIO_S)
     assert process.returncode == 0, output
     assert "orchestrator init root@" in output
+    assert str(directory.resolve() / "laptop") in output.splitlines()
     assert (directory / "hosts/master-1").is_dir()
 
 
