@@ -21,6 +21,8 @@ from tools.demo.cluster import NAME, Cluster
 from tools.demo.runbook_operator import UnexpectedOutputError
 
 COLUMNS = 80
+RECORDINGS = "recordings"
+"""The directory in the newcomer's home with what each command sent to the terminal when it was first used."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +40,9 @@ class Newcomer:
             exit_code = terminal.end()
             lines = [Text.from_ansi(line).plain.rstrip() for line in lines_of(terminal.seen.decode(errors="replace"))]
             print("\n".join(lines), flush=True)
+        recording = self.laptop.home / RECORDINGS / terminal.words[0]
+        if not recording.exists():
+            recording.write_bytes(terminal.seen)
         output = " ".join(" ".join(lines).split())
         if exit_code != code or not re.search(".*".join(map(re.escape, expected)), output):
             raise UnexpectedOutputError(
@@ -54,6 +59,7 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     """Restore the cluster in eight commands. Raises UnexpectedOutputError."""
     home = cluster.laptop / "newcomer"
     (home / ".ssh").mkdir(parents=True)
+    (home / RECORDINGS).mkdir()
     for file in cluster.ssh.iterdir():
         (home / ".ssh" / file.name).symlink_to(file)
     backup = home / "backup.db"
@@ -72,6 +78,8 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
         terminal.until("phase 7/13 keep")
         terminal.type("\x03")
     operator.run_command("status", 0, "STOPPED", "etcd is down on 3 masters for", "next: ", "resume")
-    operator.run_command("resume", 0, "restored: every member is proven", "outage", "s, from the first")
+    operator.run_command(
+        "resume", 0, "restored: every member is proven", "outage", "s, from the first", "this one took"
+    )
     operator.run_command("status", 0, "No run is open", "complete", "finish")
     operator.run_command("report", 0, "report.html")

@@ -14,9 +14,10 @@ from rich.text import Text
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.terminal import Terminal
 from tests.e2e.real.cluster import RealCluster
-from tests.support.terminal_text import lines_of
-from tools.docs.pictures import COLUMNS, INVENTORY, save, terminal
+from tools.demo.newcomer import COLUMNS
+from tools.docs.pictures import save, screen_lines, terminal
 
+INVENTORY = "orchestrator.yml"
 _PAUSE_S = 20
 
 
@@ -28,7 +29,7 @@ def type_command(console: Console, laptop: Laptop, command: str, answer: str = "
             window.type(f"{answer}\n")
         if window.end():
             raise RuntimeError(window.seen.decode())
-    lines = [Text.from_ansi(line) for line in lines_of(window.seen.decode().rstrip())]
+    lines = screen_lines(window.seen.decode())
     for line in (Text(f"$ {command}", "bold"), *lines, Text()):
         console.print(line)
     return lines[-1].plain
