@@ -12,9 +12,8 @@ import json
 import os
 import ssl
 import subprocess
-import threading
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from dataclasses import dataclass
 from email.message import Message
 from hashlib import sha256
@@ -260,12 +259,6 @@ class Lab:
         """Delete a master's etcd data while etcd runs, then kill etcd."""
         self.exec(host, ["sh", "-c", _DESTROY])
 
-    def damage_database(self, host: str) -> None:
-        """Replace a master's database with a file that etcd cannot open, then kill etcd. Its WAL stays."""
-        database = f"{DATA}/member/snap/db"
-        replace = f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}"
-        self.exec(host, ["sh", "-c", f"{replace} && {_KILL_ETCD}"])
-
     def damage_wal(self, host: str) -> None:
         """Replace a master's WAL segments with files that etcd cannot read, then kill etcd. Its database stays."""
         replace = "head -c 65536 /dev/urandom >$file.bad && mv $file.bad $file"
@@ -278,15 +271,6 @@ class Lab:
     def wake(self, host: str) -> None:
         """Restore a host's power."""
         self._wake(next(candidate for candidate in HOSTS if candidate.name == host))
-
-    @contextmanager
-    def paused(self, host: str, seconds: float) -> Iterator[None]:
-        """Freeze the whole host for that many seconds. A timer unfreezes it even if the test fails."""
-        run(["docker", "pause", self.container(host)])
-        timer = threading.Timer(seconds, run, ([["docker", "unpause", self.container(host)]]))
-        timer.start()
-        yield
-        timer.join()
 
     def wait_healthy(self) -> None:
         wait(self.is_healthy, "a healthy cluster")

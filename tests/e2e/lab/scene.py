@@ -55,6 +55,11 @@ class Scene:
         arguments = ("--snapshot", self.backup.path, "--override", "quorum-healthy", "--confirm", "lab")
         return ("restore", "-i", self.inventory, *arguments)
 
+    def resuming(self) -> tuple[str | Path, ...]:
+        """Expire the holder's heartbeat, and return the arguments that resume its run."""
+        truth.expire_heartbeat(self.lab)
+        return ("resume", "--confirm", "lab", "-i", self.inventory)
+
     def start_until(self, words: str, *arguments: str | Path) -> contextlib.AbstractContextManager[Process]:
         """Start a command on the first laptop, and wait until it prints the text."""
 
@@ -70,10 +75,9 @@ class Scene:
         with self.start_until(words, *arguments) as process:
             process.kill()
 
-    def resume(self, *arguments: str | Path, laptop: Laptop | None = None) -> FinishedCommand:
+    def resume(self, *arguments: str | Path) -> FinishedCommand:
         """Expire the first laptop's heartbeat, then resume from another laptop."""
-        truth.expire_heartbeat(self.lab)
-        return (laptop or self.other).run("resume", "--confirm", "lab", "-i", self.inventory, *arguments)
+        return self.other.run(*self.resuming(), *arguments)
 
     def assert_restored(self, without: tuple[str, ...] = ()) -> None:
         """Assert that the restore is complete and that `finish` deletes everything except the evidence."""
@@ -119,20 +123,10 @@ class Scene:
         assert set(truth.active(self.lab, host, (*truth.SERVICES, "docker.socket"))) == {"inactive"}, host
         assert not self.lab.succeeds(host, ["sh", "-c", "ps ax | grep -q '[e]tcd --listen'"]), host
 
-    def reboot_and_assert_down(self, host: str) -> None:
-        self.lab.reboot(host)
-        self.assert_down(host)
-
     def run_later(self, host: str, seconds: float, command: str) -> None:
         """Run a repair command on the host after a delay, even if the test fails."""
         line = f"setsid sh -c 'sleep {seconds}; {command}' >/dev/null 2>&1 &"
         self.lab.exec(host, ["sh", "-c", line])
-
-
-def assert_at_most_one_error(ended: FinishedCommand) -> None:
-    """Assert that a command that reports an error does so in exactly one `error:` line."""
-    if "error: " in ended.err:
-        assert ended.error, ended
 
 
 def proof_of(ended: FinishedCommand) -> dict[str, str]:

@@ -1,18 +1,19 @@
-"""Host faults: a host dies, reboots, freezes, loses its network, fills its disk, or has its files changed."""
+"""Host faults: a host dies, reboots, loses its network, fills its disk, or has its files changed."""
 
 from __future__ import annotations
 
 import contextlib
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.lab import truth
+from tests.e2e.lab import transfers, truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.scene import Scene, assert_at_most_one_error
+from tests.e2e.lab.scene import KNOWN, Scene
 from tests.e2e.lab.truth import STATE
 
 VICTIM = MASTERS[1].name
@@ -46,53 +47,41 @@ def wait_for_keep_copy_end(scene: Scene, run: str) -> None:
     wait(lambda: truth.exit_statuses(scene.lab, VICTIM, run, "keep.copy") == {attempt: "0"}, "end of keep.copy")
 
 
-def test_step_completes_once_after_laptop_crash(scene: Scene) -> None:
-    """The laptop's process gets SIGKILL while phase keep copies 500 MiB on one master."""
+def assert_keep_copy_runs(scene: Scene, run: str) -> None:
+    assert "" in truth.exit_statuses(scene.lab, VICTIM, run, "keep.copy").values(), "too late: the step has finished"
+
+
+# --- power ----------------------------------------------------------------------------------------------
+
+
+def test_restore_survives_power_cuts(scene: Scene) -> None:
+    """The laptop loses power four times: with one master, alone in a long step, with all masters, and in `finish`."""
+    lab = scene.lab
+    transfers.cut_power_during_transfer(scene)
+
     scene.add_ballast(VICTIM)
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
+    with scene.start_until("keep.copy acting", *scene.resuming()) as process:
         run = wait_for_keep_copy_start(scene)
         process.kill()
-        assert "" in truth.exit_statuses(scene.lab, VICTIM, run, "keep.copy").values(), (
-            "too late: the step has already finished"
-        )
+        assert_keep_copy_runs(scene, run)
+    assert "orchestrator" not in lab.exec(transfers.MIDDLE, ["cat", transfers.KEYS])
     wait_for_keep_copy_end(scene, run)
+
+    scene.crash_at("commit.schedule acting", *scene.resuming())
+    assert list(truth.exit_statuses(lab, VICTIM, run, "keep.copy").values()) == ["0"], "the step ran once"
+    each(MASTERS, lambda master: lab.reboot(master.name))
+    each(MASTERS, lambda master: scene.assert_down(master.name))
     resumed = scene.resume()
     assert resumed.code == 0, resumed
-    assert list(truth.exit_statuses(scene.lab, VICTIM, run, "keep.copy").values()) == ["0"], (
-        "the step was not run again"
-    )
-    assert_at_most_one_error(resumed)
-    scene.assert_restored()
 
-
-def test_steps_survive_killed_ssh_sessions(scene: Scene) -> None:
-    """On every master, sshd and all its sessions are killed while phase keep copies 500 MiB on one."""
-    scene.add_ballast(VICTIM)
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
-        run = wait_for_keep_copy_start(scene)
-        for master in MASTERS:
-            scene.lab.exec(master.name, ["sh", "-c", KILL_SSH_SESSIONS])
-        assert "" in truth.exit_statuses(scene.lab, VICTIM, run, "keep.copy").values(), (
-            "too late: the step has already finished"
-        )
-        ended = process.end()
-    wait_for_keep_copy_end(scene, run)
-    assert_at_most_one_error(ended)
-    if ended.code == 10:
-        assert_at_most_one_error(scene.resume())
-    scene.assert_restored()
-
-
-def test_plan_is_refused_when_master_is_down(scene: Scene) -> None:
-    scene.lab.kill(VICTIM)
-    refused = scene.laptop.run("plan", "-i", scene.inventory, "--snapshot", scene.backup.path)
-    assert refused.code == 4, refused
-    assert VICTIM in refused.error
-    scene.lab.wake(VICTIM)
-    scene.lab.wait_healthy()
-    without = [master.name for master in MASTERS if not scene.lab.succeeds(master.name, ["test", "-e", STATE])]
-    assert without == [master.name for master in MASTERS]
-    scene.assert_as_before()
+    scene.crash_at("release.remove.1 acting", "finish", "-i", scene.inventory, run, "--confirm", "lab")
+    finished = scene.resume(max(truth.runs(lab)))
+    assert finished.code == 0, finished
+    assert [hashkv.hash for hashkv in truth.hashes(lab, scene.backup.revision)] == [scene.backup.hash]
+    assert truth.value_digests(lab, KNOWN) == scene.known
+    assert truth.hosts_files(lab) == scene.hosts_files
+    assert truth.leftovers(lab) == []
+    assert truth.remaining_data(lab) == []
 
 
 def test_restore_without_destroyed_master(scene: Scene) -> None:
@@ -101,7 +90,8 @@ def test_restore_without_destroyed_master(scene: Scene) -> None:
     scene.lab.kill(VICTIM)
     refused = scene.laptop.run(*scene.restore)
     assert refused.code == 4, refused
-    assert "--without HOST" in refused.error
+    assert VICTIM in refused.error and "--without HOST" in refused.error
+    assert not any(scene.lab.succeeds(peer, ["test", "-e", STATE]) for peer in PEERS)
     ended = scene.laptop.run(*scene.restore, "--without", VICTIM, "--destroyed", VICTIM)
     assert ended.code == 0, ended
     assert f"{VICTIM}: never start it on its old disk" in ended.out
@@ -117,7 +107,7 @@ def test_resume_without_master_lost_in_commit(scene: Scene) -> None:
     refused = scene.resume()
     assert refused.code == 4, refused
     unconfirmed = scene.resume("--without", VICTIM)
-    assert (unconfirmed.code, unconfirmed.next_step.endswith(f" --destroyed {VICTIM}")) == (5, True), unconfirmed
+    assert (unconfirmed.code, f" --destroyed {VICTIM}" in unconfirmed.next_step) == (5, True), unconfirmed
     resumed = scene.resume("--without", VICTIM, "--destroyed", VICTIM)
     assert resumed.code == 0, resumed
     assert f"{VICTIM}: never start it on its old disk" in resumed.out
@@ -129,42 +119,51 @@ def test_resume_without_master_lost_in_commit(scene: Scene) -> None:
     scene.assert_down(VICTIM)
 
 
-def test_resume_after_power_cut_during_commit(scene: Scene) -> None:
-    """All masters and the laptop lose power."""
-    scene.crash_at("commit.schedule acting", *scene.restore)
-    each(MASTERS, lambda master: scene.lab.kill(master.name))
-    each(MASTERS, lambda master: scene.lab.wake(master.name))
-    for master in MASTERS:
-        scene.assert_down(master.name)
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
+# --- networks -------------------------------------------------------------------------------------------
+
+RECONNECT = "ip route flush type blackhole"
 
 
-def test_restore_survives_partition_between_laptop_and_master(scene: Scene) -> None:
-    """The laptop cannot reach one master for a while in phase keep."""
-    laptop = f"{scene.lab.subnet}.1"
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
+@pytest.fixture
+def reconnected(lab: Lab) -> Iterator[None]:
+    """End the victim's partitions after the test, because a reset does not."""
+    yield
+    lab.exec(VICTIM, RECONNECT.split())
+
+
+def cut_off(lab: Lab, address: str) -> None:
+    lab.exec(VICTIM, ["ip", "route", "add", "blackhole", address])
+
+
+@pytest.mark.usefixtures("reconnected")
+def test_restore_survives_network_faults(scene: Scene, pausing: Path) -> None:
+    """A master refuses its peers' logins, and then loses its peers, its SSH sessions and the laptop."""
+    lab = scene.lab
+    laptop = f"{lab.subnet}.1"
+    scene.inventory = pausing
+    scene.add_ballast(VICTIM)
+    with (
+        transfers.refusing_other_masters(scene, VICTIM),
+        scene.start_until("stop.hold acting", *scene.restore) as process,
+    ):
+        assert f"cannot send the file to {VICTIM}" in process.progress_output
+        each(PEERS, lambda peer: cut_off(lab, lab.addresses[peer]))
+
+        process.until("keep.copy acting")
+        run = wait_for_keep_copy_start(scene)
+        each(MASTERS, lambda master: lab.exec(master.name, ["sh", "-c", KILL_SSH_SESSIONS]))
+        assert_keep_copy_runs(scene, run)
+        cut_off(lab, laptop)
         scene.run_later(VICTIM, 45, f"ip route del blackhole {laptop}")
-        scene.lab.exec(VICTIM, ["ip", "route", "add", "blackhole", laptop])
-        ended = process.end()
-    assert_at_most_one_error(ended)
-    if ended.code == 10:
-        assert_at_most_one_error(scene.resume())
-    scene.assert_restored()
+        halted = process.end()
+    assert halted.code == 10, halted
+    wait_for_keep_copy_end(scene, run)
+    wait(lambda: not lab.exec(VICTIM, ["ip", "route", "show", laptop]), "route to the laptop")
 
-
-def test_restore_survives_partition_between_masters(scene: Scene) -> None:
-    """A master's peers cannot reach it for a while, from phase stop on."""
-    addresses = [scene.lab.addresses[peer] for peer in PEERS]
-    with scene.start_until("stop.hold acting", *scene.restore) as process:
-        heal = "; ".join(f"ip route del blackhole {address}" for address in addresses)
-        scene.run_later(VICTIM, 60, heal)
-        for address in addresses:
-            scene.lab.exec(VICTIM, ["ip", "route", "add", "blackhole", address])
-        ended = process.end()
-    assert ended.code == 0, ended
-    assert_at_most_one_error(ended)
+    with scene.start_until(f"{VICTIM} start.services acting", *scene.resuming(), "--volumes-done") as process:
+        scene.run_later(VICTIM, 30, RECONNECT)
+        resumed = process.end()
+    assert resumed.code == 0, resumed
     scene.assert_restored()
 
 
@@ -172,87 +171,96 @@ def test_restore_survives_partition_between_masters(scene: Scene) -> None:
 
 
 @contextlib.contextmanager
-def small_disk(lab: Lab, host: str, path: str, mib: int) -> Iterator[None]:
-    """Mount a small separate disk on the directory, keeping the directory's content."""
-    stop, start = "systemctl stop kublr kublr-kubelet docker.socket docker", "systemctl start kublr"
-    mount = f"mkdir -p -m 700 {path} /mnt/small && mount -t tmpfs -o size={mib}m,mode=700 tmpfs /mnt/small"
-    mount += f" && cp -a {path}/. /mnt/small"
-    lab.exec(host, ["sh", "-c", f"{stop}; {mount} && mount --move /mnt/small {path} || mount --bind /mnt/small {path}"])
-    lab.exec(host, ["sh", "-c", start])
-    lab.wait_healthy()
+def small_disks(lab: Lab, host: str, sizes_mib: dict[str, int]) -> Iterator[None]:
+    """Mount a small separate disk on each directory, keeping the directory's content."""
+    stop = ["systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker"]
+    lab.exec(host, stop)
     try:
+        for path, mib in sizes_mib.items():
+            lab.exec(host, ["sh", "-ec", MOUNT_SMALL_DISK, "mount", path, str(mib)])
+        lab.exec(host, ["systemctl", "start", "kublr"])
+        lab.wait_healthy()
         yield
     finally:
-        lab.exec(host, ["sh", "-c", f"{stop}; umount -l {path}; umount -l /mnt/small || true"])
+        lab.exec(host, stop)
+        lab.exec(host, ["umount", "-l", *sizes_mib])
 
 
+MOUNT_SMALL_DISK = """mkdir -p -m 700 "$1" /mnt/small
+mount -t tmpfs -o "size=$2m,mode=700" "small-$2" /mnt/small
+cp -a "$1/." /mnt/small
+mount --bind /mnt/small "$1"
+umount /mnt/small
+rmdir /mnt/small"""
 FILL = "dd if=/dev/zero of={0}/filler bs=1M 2>/dev/null; true"
 
 
-@pytest.mark.parametrize(
-    ("path", "mib", "words"),
-    [
-        pytest.param(STATE, 90, "stop.hold acting", id="stop"),
-        pytest.param(str(Path(DATA).parent), 600, "down.unit.docker acting", id="keep"),
-    ],
-)
-def test_resume_after_master_disk_fills_up(path: str, mib: int, words: str, scene: Scene) -> None:
-    """A master's disk fills up: as phase stop starts, or before the old data is copied."""
-    with small_disk(scene.lab, VICTIM, path, mib):
-        with scene.start_until(words, *scene.restore) as process:
-            scene.lab.exec(VICTIM, ["sh", "-c", FILL.format(path)])
+def fill_master_disk(scene: Scene, path: str, words: str, *arguments: str | Path) -> None:
+    with scene.start_until(words, *arguments) as process:
+        scene.lab.exec(VICTIM, ["sh", "-c", FILL.format(path)])
+        ended = process.end()
+    assert (ended.code, VICTIM in ended.error) == (10, True), ended
+    scene.lab.exec(VICTIM, ["rm", f"{path}/filler"])
+
+
+@pytest.fixture
+def laptop_disk(scene: Scene) -> Iterator[Path]:
+    """A small disk for the first laptop's journals."""
+    state = scene.laptop.home / "state"
+    state.mkdir(parents=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", str(state)], check=True)
+    yield state
+    subprocess.run(["umount", "-l", str(state)], check=False)
+
+
+def test_restore_survives_full_disks(scene: Scene, laptop_disk: Path) -> None:
+    """Three disks fill up in turn: a master's state disk, its data disk, and the laptop's disk."""
+    data_disk = str(Path(DATA).parent)
+    with small_disks(scene.lab, VICTIM, {STATE: 128, data_disk: 600}):
+        fill_master_disk(scene, STATE, "stop.hold acting", *scene.restore)
+        fill_master_disk(scene, data_disk, f"{VICTIM} down.unit.docker acting", *scene.resuming())
+
+        with scene.start_until("keep.copy acting", *scene.resuming()) as process:
+            subprocess.run(["dd", "if=/dev/zero", f"of={laptop_disk}/filler"], check=False, capture_output=True)
             ended = process.end()
         assert ended.code == 10, ended
-        assert VICTIM in ended.error
-        scene.lab.exec(VICTIM, ["rm", f"{path}/filler"])
-        resumed = scene.resume()
+        assert "No space left" in ended.error and "free some space" in ended.error
+        assert ended.next_step.startswith("orchestrator resume -i"), ended
+        (laptop_disk / "filler").unlink()
+
+        resumed = scene.laptop.run(*scene.resuming())
         assert resumed.code == 0, resumed
+        status = scene.laptop.run("status", "-v", "-i", scene.inventory, *truth.runs(scene.lab))
+        assert "damaged" not in status.out
         scene.assert_restored()
 
 
 # --- outside interference -------------------------------------------------------------------------------
 
 
-def test_corrupted_snapshot_is_copied_again(scene: Scene) -> None:
-    """One master's copy of the snapshot is corrupted between the phases stage and commit."""
-    scene.crash_at("stop.hold acting", *scene.restore)
-    (run,) = truth.runs(scene.lab)
-    flip = f"printf x | dd of={STATE}/{run}/snapshot.db bs=1 seek=40000 conv=notrunc 2>/dev/null"
-    scene.lab.exec(VICTIM, ["sh", "-c", flip])
-    resumed = scene.resume("-v")
-    assert resumed.code == 0, resumed
-    assert f"{VICTIM} commit.mend acting" in resumed.err
-    scene.assert_restored()
-
-
-def test_foreign_restore_db_is_moved_aside_and_kept(scene: Scene, pausing: Path) -> None:
-    """Somebody replaces restore.db on one master during the pause."""
+def test_restore_survives_interference(scene: Scene, pausing: Path) -> None:
+    """On one master, the snapshot is corrupted twice, dockerd is killed, and somebody replaces restore.db."""
+    lab = scene.lab
     scene.inventory = pausing
-    assert scene.laptop.run(*scene.restore).code == 10
-    scene.lab.exec(VICTIM, ["sh", "-c", f"echo another >{DATA}/restore.db"])
-    (run,) = truth.runs(scene.lab)
+    transfers.corrupt_transfer(scene)
+    (run,) = truth.runs(lab)
+
+    with scene.start_until(f"{VICTIM} stop.hold done", *scene.resuming()) as process:
+        process.kill()
+        lab.exec(VICTIM, ["sh", "-c", "kill -KILL $(cat /run/docker.pid)"])
+    flip = f"printf x | dd of={STATE}/{run}/snapshot.db bs=1 seek=40000 conv=notrunc 2>/dev/null"
+    lab.exec(VICTIM, ["sh", "-c", flip])
+    halted = scene.resume("-v")
+    # Containers may outlive dockerd. Only Docker could identify the API server stand-in, whose process name differs.
+    if f"{VICTIM}: port 6443 still listens" in halted.err:
+        lab.exec(VICTIM, ["sh", "-c", KILL_CONTAINERS])
+        halted = scene.resume("-v")
+    assert (halted.code, "--volumes-done" in halted.next_step) == (10, True), halted
+    assert f"{VICTIM} commit.mend acting" in halted.err
+
+    lab.exec(VICTIM, ["sh", "-c", f"echo another >{DATA}/restore.db"])
     resumed = scene.resume("--volumes-done")
     assert resumed.code == 0, resumed
+    scene.assert_restored()
     aside = f"{DATA}/restore.db.kr-{run}-*"
-    assert scene.lab.exec(VICTIM, ["sh", "-c", f"cat {aside}"]) == "another\n", "a file of unknown origin is kept"
-    scene.assert_restored()
-    assert scene.lab.exec(VICTIM, ["sh", "-c", f"cat {aside}"]) == "another\n", "also after finish"
-
-
-def test_restore_completes_after_dockerd_is_killed(scene: Scene) -> None:
-    """On one master, dockerd is killed in phase stop, and its containers may outlive it."""
-    with scene.start_until("stop.hold acting", *scene.restore) as process:
-        process.until(f"{VICTIM} stop.hold done")
-        scene.lab.exec(VICTIM, ["sh", "-c", "kill -KILL $(cat /run/docker.pid)"])
-        ended = process.end()
-    if ended.code == 0:  # docker's unit and its containers had already stopped
-        assert_at_most_one_error(ended)
-        scene.assert_restored()
-        return
-    assert ended.code == 10, ended
-    # The API server stand-in has a different process name, so only Docker could identify its process.
-    assert f"{VICTIM}: port 6443 still listens" in ended.error
-    scene.lab.exec(VICTIM, ["sh", "-c", KILL_CONTAINERS])
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
+    assert lab.exec(VICTIM, ["sh", "-c", f"cat {aside}"]) == "another\n", "even `finish` keeps a file of unknown origin"

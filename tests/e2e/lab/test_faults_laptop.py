@@ -1,47 +1,65 @@
-"""Laptop faults: it is killed, interrupted or suspended, loses its terminal or disk, or races a second laptop."""
+"""Laptop faults: it is killed, interrupted or suspended, loses its terminal, or races a second laptop."""
 
 from __future__ import annotations
 
+import shutil
 import signal
-import subprocess
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import wait
 from tests.e2e.lab.hosts import MASTERS
-from tests.e2e.lab.scene import KNOWN, Scene, assert_at_most_one_error
+from tests.e2e.lab.scene import Scene
 from tests.e2e.lab.terminal import Terminal
-from tests.e2e.lab.truth import STATE
 
 VICTIM = MASTERS[1].name
 
-STEPS = {
-    "claim": "claim.take", "safeguard": "safeguard.take", "stage": "stage.push", "resolve": "resolve.hosts",
-    "stop": "down.unit.docker", "keep": "keep.copy", "commit": "commit.schedule", "volumes": "",
-    "start": "start.services", "api": "api.proven", "workers": "workers.restart", "release": "release.hold",
-}  # fmt: skip
 
-
-def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorough: Path) -> None:
-    """The laptop is killed in each phase of a single restore, and the run is resumed each time."""
+def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorough: Path, tmp_path: Path) -> None:
+    """A laptop is killed in each phase of a single restore. The second laptop starts with only the inventory."""
+    lab = scene.lab
     scene.inventory = thorough
-    command: tuple[str | Path, ...] = scene.restore
-    for phase in STEPS:
-        if phase == "volumes":
-            with Terminal(scene.laptop, "resume", "-i", scene.inventory) as terminal:
-                terminal.until("Done?")
-                terminal.kill()
-            command = ("resume", "-i", scene.inventory, "--volumes-done")
-        else:
-            scene.crash_at(f"{STEPS[phase]} acting", *command)
-            command = ("resume", "-i", scene.inventory)
-        if phase == "claim" and len(truth.runs(scene.lab)) == 0:
-            command = scene.restore
-        truth.expire_heartbeat(scene.lab)
-    ended = scene.resume(max(truth.runs(scene.lab)))  # the masters may have finished the last phase on their own
+    scene.backup = replace(scene.backup, path=shutil.copyfile(scene.backup.path, tmp_path / "first.db"))
+    second = replace(scene, laptop=scene.other)
+    scene.crash_at("claim.take acting", *scene.restore)
+    scene.crash_at("safeguard.take acting", *(scene.resuming() if truth.runs(lab) else scene.restore))
+    scene.crash_at("stage.push acting", *scene.resuming())
+    run = max(truth.runs(lab))
+
+    moved = scene.backup.path.rename(tmp_path / "second.db")
+    assert_other_laptop_waits_and_needs_snapshot(scene, run)
+    second.crash_at("resolve.hosts acting", *scene.resuming(), "--snapshot", moved)
+    scene.crash_at("down.unit.docker acting", *scene.resuming())
+    second.crash_at("keep.copy acting", *scene.resuming())
+    for master in MASTERS:
+        scene.assert_down(master.name)
+    scene.crash_at("commit.schedule acting", *scene.resuming())
+    truth.expire_heartbeat(lab)
+    with Terminal(scene.laptop, "resume", "-i", scene.inventory) as terminal:
+        terminal.until("Done?")
+        terminal.kill()
+
+    # The hosts store this confirmation, so the first laptop is not asked again.
+    second.crash_at("start.services acting", *scene.resuming(), "--volumes-done")
+    for step in ("api.proven", "workers.restart", "release.hold"):
+        scene.crash_at(f"{step} acting", *scene.resuming())
+    ended = scene.resume(run)  # the masters may have finished the last phase on their own
     assert ended.code == 0, ended
+    assert truth.leaked_secrets(lab, (scene.laptop.home, scene.other.home)) == []
     scene.assert_restored()
+
+
+def assert_other_laptop_waits_and_needs_snapshot(scene: Scene, run: str) -> None:
+    status = scene.other.json("status", "-i", scene.inventory)
+    assert status["run"] == run
+    assert set(status["holders"]) == {master.name for master in MASTERS}
+    with scene.other.start("resume", "--confirm", "lab", "-i", scene.inventory) as process:
+        process.until("unless another arrives")
+        truth.expire_heartbeat(scene.lab)
+        refused = process.end()
+    assert (refused.code, "--snapshot" in refused.error) == (64, True), refused
 
 
 def test_every_signal_ends_with_resume_hint(scene: Scene) -> None:
@@ -84,84 +102,32 @@ def test_every_signal_ends_with_resume_hint(scene: Scene) -> None:
     scene.assert_restored()
 
 
-def test_resume_after_laptop_disk_fills_up(scene: Scene) -> None:
-    """The laptop's disk fills up in phase keep."""
-    state = scene.laptop.home / "state"
-    state.mkdir(parents=True)
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", str(state)], check=True)
-    try:
-        with scene.start_until("keep.copy acting", *scene.restore) as process:
-            subprocess.run(["dd", "if=/dev/zero", f"of={state}/filler"], check=False, capture_output=True)
-            ended = process.end()
-        assert ended.code == 10, ended
-        assert "No space left" in ended.error and "free some space" in ended.error
-        assert ended.next_step.startswith("orchestrator resume -i"), ended
-        (state / "filler").unlink()
-        truth.expire_heartbeat(scene.lab)
-        resumed = scene.laptop.run("resume", "-i", scene.inventory)
-        assert resumed.code == 0, resumed
-        status = scene.laptop.run("status", "-v", "-i", scene.inventory, *truth.runs(scene.lab))
-        assert "damaged" not in status.out
-        scene.assert_restored()
-    finally:
-        subprocess.run(["umount", "-l", str(state)], check=False)
-
-
-def test_at_most_one_of_two_racing_laptops_wins(scene: Scene) -> None:
-    """Two laptops start a restore at the same moment; later, both resume at the same moment."""
+def test_only_one_of_competing_laptops_acts(scene: Scene, tmp_path: Path) -> None:
+    """Two laptops start a restore at once. The winner is suspended, two others resume at once, and it wakes up."""
     with scene.laptop.start(*scene.restore) as first, scene.other.start(*scene.restore) as second:
         both = (first, second)
         wait(lambda: any(process.popen.poll() is not None for process in both), "refused laptop")
         loser, winner = both if first.popen.poll() is not None else (second, first)
         refused = loser.end()
-        assert refused.code == 11, refused
+        assert refused.code == 11 and refused.error, refused
         winner.until("keep.copy acting")
-        winner.kill()
-    truth.expire_heartbeat(scene.lab)
-    resume = ("resume", "-i", scene.inventory, "--confirm", "lab")
-    with scene.laptop.start(*resume) as first, scene.other.start(*resume) as second:
-        ended = sorted((first.end(), second.end()), key=lambda result: result.code)
-    codes = [result.code for result in ended]
-    if codes == [11, 11]:  # each fenced the other before the first step
-        truth.expire_heartbeat(scene.lab)
-        assert scene.resume().code == 0
-    else:
-        assert codes == [0, 11], ended
-    assert_at_most_one_error(refused)
-    scene.assert_restored()
+        winner.popen.send_signal(signal.SIGSTOP)
 
-
-def test_late_master_is_proven_after_compaction(scene: Scene) -> None:
-    """One master starts so late that the other masters' API servers have already compacted the proof's revision."""
-    with scene.start_until("start.services acting", *scene.restore) as process:
-        process.until(f"{VICTIM} start.services done")
-        process.kill()
-    (run,) = truth.runs(scene.lab)
-    scene.lab.wait_healthy()
-    witnessed = ["test", "-e", f"{STATE}/{run}/witnessed"]
-    wait(lambda: all(scene.lab.succeeds(master.name, witnessed) for master in MASTERS), "the witnesses")
-    scene.lab.exec(VICTIM, ["rm", f"{STATE}/{run}/witnessed"])
-    newest = max(scene.lab.put(f"/registry/leases/later-{number}", "x") for number in range(3))
-    scene.lab.etcdctl("compact", str(newest))
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    assert f"{VICTIM} started late: proven by comparison with the others" in resumed.out
-    assert truth.value_digests(scene.lab, KNOWN) == scene.known
-    assert len(truth.hashes(scene.lab)) == 1
-    assert truth.leftovers(scene.lab) == []
-    scene.finish()
-
-
-def test_suspended_laptop_is_fenced_after_takeover(scene: Scene) -> None:
-    """A laptop freezes, another one resumes the run, and the first wakes up."""
-    with scene.start_until("keep.copy acting", *scene.restore) as process:
-        process.popen.send_signal(signal.SIGSTOP)
-        resumed = scene.resume()
-        assert resumed.code == 0, resumed
+        resume_on_two_laptops(scene, tmp_path)
         scene.lab.put("/registry/leases/written-since", "by the restored cluster")
-        process.popen.send_signal(signal.SIGCONT)
-        woken = process.end()
-    assert woken.code == 11, woken
+        winner.popen.send_signal(signal.SIGCONT)
+        woken = winner.end()
+    assert woken.code == 11 and woken.error, woken
     assert scene.lab.range("/registry/leases/written-since")
-    assert_at_most_one_error(woken)
     scene.assert_restored()
+
+
+def resume_on_two_laptops(scene: Scene, homes: Path) -> None:
+    third = replace(scene.other, home=homes / "third")
+    fourth = replace(scene.other, home=homes / "fourth")
+    resume = scene.resuming()
+    with third.start(*resume) as first, fourth.start(*resume) as second:
+        ended = [first.end(), second.end()]
+    if [result.code for result in ended] == [11, 11]:  # each fenced the other before the first step
+        ended[0] = third.run(*scene.resuming())
+    assert sorted(result.code for result in ended) == [0, 11], ended

@@ -38,7 +38,13 @@ def quiet(fresh: Lab) -> Lab:
     return fresh
 
 
-def test_plan_writes_nothing(quiet: Lab, laptop: Laptop, backup: Backup) -> None:
+def test_plans_of_a_quiet_cluster(quiet: Lab, laptop: Laptop, backup: Backup, tmp_path: Path) -> None:
+    assert_plan_writes_nothing(quiet, laptop, backup)
+    assert_plan_reports_exact_data_loss(quiet, laptop, tmp_path)
+    assert_backup_of_another_cluster_is_refused(quiet, laptop, tmp_path)
+
+
+def assert_plan_writes_nothing(quiet: Lab, laptop: Laptop, backup: Backup) -> None:
     print("not compared:", *traces.EXCEPTIONS, sep="\n  ")
     arguments = ("-i", quiet.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
     before, etcd, members = traces.record_state(quiet), truth.hashes(quiet), quiet.etcdctl("member", "list")["members"]
@@ -90,7 +96,7 @@ AFTER = {
 """Keys that the cluster writes after its backup; None deletes a key."""
 
 
-def test_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
+def assert_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
     write(quiet, BEFORE)
     backup = truth.back_up(quiet, tmp_path / "backup.db")
     then = truth.value_digests(quiet, PREFIX)
@@ -117,10 +123,10 @@ def test_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Path
     assert len(now.keys() - then.keys()) == 4
 
 
-def test_backup_of_another_cluster_is_refused(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
+def assert_backup_of_another_cluster_is_refused(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
     """All clusters of one installer have the same member names; only the UID of kube-system differs."""
     write(quiet, {"namespaces/kube-system": object_bytes("v1", "Namespace", "", "kube-system", "uid-of-another")})
-    backup = truth.back_up(quiet, tmp_path / "backup.db")
+    backup = truth.back_up(quiet, tmp_path / "another.db")
     write(quiet, {"namespaces/kube-system": object_bytes("v1", "Namespace", "", "kube-system", "uid-of-this")})
     arguments = ("-i", quiet.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
 

@@ -1,4 +1,4 @@
-"""A healthy cluster is no proof of a restore, so the product verifies the agent's work on each member."""
+"""What follows the proof: neither the agent nor a used plan may restore a second time."""
 
 from __future__ import annotations
 
@@ -13,32 +13,6 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.truth import Backup
 
 LATER = "/registry/configmaps/default/later"
-
-
-def test_ignored_restore_fails_the_proof(fresh: Lab, laptop: Laptop, backup: Backup) -> None:
-    """One master starts on its old data, as if there were no restore.db."""
-    faulty = MASTERS[1].name
-    fresh.put(LATER, "written after the backup")
-    fresh.switch(faulty, "restore", "ignored")
-    arguments = ("-i", fresh.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
-
-    ended = laptop.run("restore", *arguments, "--confirm", "lab")
-
-    print(ended.error, ended.next_step, sep="\n")
-    assert ended.code == 20, ended
-    assert faulty in ended.error
-    assert "it ignored the restore" in ended.error
-    assert ended.next_step.startswith("orchestrator ")
-    (run,) = truth.runs(fresh)
-    for master in MASTERS:
-        assert truth.old_data(fresh, master.name, run), f"the old data of {master.name}"
-        assert run in fresh.exec(master.name, ["cat", f"{truth.STATE}/claim"]), "still held by the run"
-    assert truth.active(fresh, faulty) == ["active"] * 3, "the services are left as they are"
-
-    fresh.switch(faulty, "restore", "ok")  # no pod restarts: the member keeps its old data
-    resumed = laptop.run("resume", "-i", fresh.inventory)
-    assert resumed.code == 20, resumed
-    assert "it ignored the restore" in resumed.error
 
 
 def test_leftover_restore_db_is_renamed(

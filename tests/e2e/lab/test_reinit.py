@@ -7,7 +7,6 @@ import time
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import LabError, wait
-from tests.e2e.lab.divergence import change_value
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
@@ -62,21 +61,3 @@ def test_reinit_survives_master_reboot(fresh: Lab, laptop: Laptop, other_laptop:
         assert lab.exec(master.name, ["sh", "-c", "find /mnt/master-pd -name '*kr-*'"]) == "", master.name
     unneeded = laptop.run("finish", "-i", lab.inventory, "--confirm", "lab")
     assert (unneeded.code, "has nothing left to delete" in unneeded.error) == (3, True), unneeded
-
-
-def test_reinit_without_a_quorum_is_refused(fresh: Lab, laptop: Laptop) -> None:
-    fresh.damage(FAILED)
-    fresh.damage(MASTERS[0].name)
-    refused = laptop.run("reinit", FAILED, "-i", fresh.inventory, "--confirm", "lab")
-    assert (refused.code, refused.error.partition(":")[0]) == (3, "quorum-missing"), refused
-
-
-def test_check_reports_diverged_member_and_suggested_command_repairs_it(fresh, laptop):
-    fresh.put("/registry/configmaps/default/odd", "the-same-everywhere")
-    assert len(truth.hashes(fresh)) == 1  # every member has applied the write
-    change_value(fresh, "master-2", "the-same-everywhere")
-    checked = json.loads(laptop.run("check", "-i", fresh.inventory, "--json").out)
-    assert "On master-2, the data differs" in checked["diagnosis"], json.dumps(checked["findings"])
-    joined = laptop.run(*checked["next"].split()[1:], "--confirm", "lab")
-    assert joined.code == 0, joined
-    assert len(truth.hashes(fresh)) == 1

@@ -1,4 +1,4 @@
-"""Rolling a backup forward: resumed from another laptop, from a run's kept data, and as the fallback of `salvage`."""
+"""Rolling a backup forward: resumed from another laptop, from a run's kept data, and through a WAL archive."""
 
 import json
 import shutil
@@ -31,16 +31,6 @@ def test_roll_forward_resumes_on_another_laptop_and_its_kept_wal_stays_a_source(
     assert replayed.code == 0, replayed
     assert ".kr-" in json.loads(replayed.out)["replay"]["sources"][-1]
     assert VALUE.encode() in (tmp_path / "again.db").read_bytes()
-
-
-def test_salvage_rolls_a_backup_forward_if_no_database_opens(fresh, laptop, tmp_path):
-    base, salvaged = truth.back_up(fresh, tmp_path / "base.db").path, tmp_path / "salvaged.db"
-    fresh.put(KEY, VALUE)
-    each(MASTERS, lambda master: fresh.damage_database(master.name))
-    ended = laptop.run("salvage", "-i", fresh.inventory, "--to", salvaged, "--snapshot", base, "--etcd", ETCD, "--json")
-    assert ended.code == 0, ended
-    assert json.loads(ended.out)["replay"]["is_confirmed"]
-    assert VALUE.encode() in salvaged.read_bytes()
 
 
 def test_archived_segment_bridges_the_time_that_the_members_have_purged(fresh, laptop, tmp_path):

@@ -17,7 +17,6 @@ from tests.e2e.lab.commands import each, run, wait
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.lab.truth import Backup
 
 LATER = "/registry/configmaps/default/later"
 UNITS = (
@@ -32,10 +31,8 @@ def status(lab: Lab, laptop: Laptop) -> list[dict[str, Any]]:
     return masters
 
 
-def test_scheduled_backup_runs_and_is_restored(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
-) -> None:
-    """The laptop crashes during the restore, and another laptop resumes."""
+def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other_laptop: Laptop) -> None:
+    """One laptop plans. Another applies the plan and crashes, and the first resumes."""
     lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
     assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
     for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
@@ -68,12 +65,13 @@ def test_scheduled_backup_runs_and_is_restored(
     assert (facts.cluster, facts.host, facts.member) == ("lab", MASTERS[0].name, MASTERS[0].member)
     assert facts.cluster_id == lab.hashkv(MASTERS[0].name).cluster_id
     assert facts.etcd_version
-    planned = laptop.run("plan", "-i", lab.inventory, "--snapshot", source, "--override", "quorum-healthy", "--json")
+    saved = laptop.home / "restore.plan"
+    options = ("--snapshot", source, "--override", "quorum-healthy", "-o", saved)
+    planned = laptop.run("plan", "-i", lab.inventory, *options, "--json")
     assert not {"other-facts", "changed-since"} & {
         finding["name"] for finding in json.loads(planned.out)["plan"]["findings"]
     }, planned
-    options = ("--override", "quorum-healthy", "--confirm", "lab")
-    with other_laptop.start("restore", "-i", lab.inventory, "--snapshot", source, *options) as process:
+    with other_laptop.start("apply", saved, "--confirm", "lab") as process:
         process.until("down.unit.docker acting")
         process.kill()
     truth.expire_heartbeat(lab)
@@ -81,7 +79,7 @@ def test_scheduled_backup_runs_and_is_restored(
     assert resumed.code == 0, resumed
     assert lab.range(LATER) == {}
     assert len(truth.hashes(lab)) == 1
-    assert backup.path.exists()
+    assert lab.succeeds(MASTERS[0].name, ["test", "-s", path]), "the backup stays"
 
 
 HEAD, FOLDER = MASTERS[0].name, "/var/backups/daily"

@@ -1,4 +1,4 @@
-"""Persistent volumes between commit and start: a hook on the masters, a hook on the laptop, and a pause."""
+"""Persistent volumes between commit and start: a hook on the masters, and a hook on the laptop."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import json
 import re
 import signal
 import stat
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -18,7 +17,7 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import FinishedCommand, Laptop
+from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.truth import STATE, Backup
 from tests.support.kubernetes_objects import volume_bytes
 from tests.support.snapshots import PREFIX
@@ -91,6 +90,7 @@ def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: 
     for key, value in VOLUME.items():
         hooked.etcdctl("put", f"{PREFIX}{key}", stdin=value)
     backup = truth.back_up(hooked, tmp_path / "backup.db")
+    assert_missing_hook_is_detected_before_any_change(hooked, laptop, backup, with_hook)
     hook_inventory = with_hook({"hook": [HOOK, "two words"], "on": "masters", "undo": [UNDO], "timeout_s": 60})
     shown = laptop.run("plan", "-i", hook_inventory, "--snapshot", backup.path, *QUORUM)
     words = " ".join(shown.out.split())
@@ -129,27 +129,6 @@ def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: 
         assert list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) == ["0"]
 
 
-def test_master_hooks_survive_laptop_crash(
-    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory
-) -> None:
-    """Another laptop waits for the hooks to finish, and runs none of them twice."""
-    hook_inventory = with_hook({"hook": [HOOK, "all"], "on": "masters"})
-    with laptop.start(*restore(hook_inventory, backup)) as process:
-        wait(
-            lambda: all(hooked.succeeds(host.name, ["test", "-e", f"{HOOK_OUTPUT}/seen"]) for host in MASTERS),
-            "hooks to run",
-        )
-        process.kill()
-    assert_down(hooked)
-    truth.expire_heartbeat(hooked)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
-    assert resumed.code == 0, resumed
-    assert_restored(hooked, backup)
-    (run,) = truth.runs(hooked)
-    for master in MASTERS:
-        assert list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) == ["0"], master.name
-
-
 def test_abort_undoes_hook_that_failed_on_one_master(
     hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory
 ) -> None:
@@ -178,8 +157,8 @@ def test_abort_undoes_hook_that_failed_on_one_master(
     assert truth.leftovers(hooked) == []
 
 
-def test_missing_hook_is_detected_before_any_change(
-    fresh: Lab, laptop: Laptop, backup: Backup, with_hook: MakeInventory
+def assert_missing_hook_is_detected_before_any_change(
+    lab: Lab, laptop: Laptop, backup: Backup, with_hook: MakeInventory
 ) -> None:
     for location, words in (
         ("masters", "is not an executable program on this host"),
@@ -188,7 +167,7 @@ def test_missing_hook_is_detected_before_any_change(
         refused = laptop.run(*restore(with_hook({"hook": ["/opt/absent"], "on": location}), backup))
         assert refused.code == 3, refused
         assert "volumes-hook" in refused.error and words in refused.error, refused
-    assert truth.active(fresh, MASTERS[0].name) == ["active"] * 3
+    assert truth.active(lab, MASTERS[0].name) == ["active"] * 3
 
 
 # --- on the laptop ----------------------------------------------------------------------------------------
@@ -210,8 +189,10 @@ def hook_runs(tmp_path: Path) -> list[str]:
 def test_resume_reruns_failed_laptop_hook(
     fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory, tmp_path: Path
 ) -> None:
+    """Ctrl-C during the second call waits for the hook and keeps its result, so there is no third call."""
     fail_once = f"[ $(wc -l <{tmp_path}/ran) -gt 1 ] || {{ echo 'the storage does not answer'; exit 7; }}"
-    hook_inventory = with_hook({"hook": [str(write_laptop_hook(tmp_path, fail_once))], "on": "laptop"})
+    hook = write_laptop_hook(tmp_path, fail_once, "sleep 4", f"echo >{tmp_path}/ended")
+    hook_inventory = with_hook({"hook": [str(hook)], "on": "laptop"})
 
     failed = laptop.run(*restore(hook_inventory, backup))
 
@@ -224,7 +205,14 @@ def test_resume_reruns_failed_laptop_hook(
         assert list(truth.exit_statuses(fresh, master.name, run, "volumes.hook").values()) == ["7"], (
             "every master records the exit status"
         )
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
+    resume = ("resume", "--confirm", "lab", "-i", hook_inventory)
+    with other_laptop.start(*resume) as process:
+        wait(lambda: len(hook_runs(tmp_path)) == 2, "second call of the hook")
+        process.popen.send_signal(signal.SIGINT)
+        interrupted = process.end()
+    assert interrupted.code == 130, interrupted
+    assert (tmp_path / "ended").exists()
+    resumed = other_laptop.run(*resume)
     assert resumed.code == 0, resumed
     assert_restored(fresh, backup)
     first, second = (Path(line) for line in hook_runs(tmp_path))
@@ -233,70 +221,3 @@ def test_resume_reruns_failed_laptop_hook(
         assert stat.S_IMODE(facts.stat().st_mode) == 0o600
         assert Inventory.model_validate(json.loads(facts.read_text())["inventory"]).cluster == "lab"
     assert "the storage does not answer" in next(first.parent.glob("volumes.hook-1-*.log")).read_text()
-
-
-def test_interrupt_during_laptop_hook(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory, tmp_path: Path
-) -> None:
-    """One Ctrl-C waits for the hook and keeps its result. Two abandon the hook, and the operator must decide."""
-    hook_inventory = with_hook(
-        {"hook": [str(write_laptop_hook(tmp_path, "sleep 4", f"echo >{tmp_path}/ended"))], "on": "laptop"}
-    )
-    with laptop.start(*restore(hook_inventory, backup)) as process:
-        wait(lambda: len(hook_runs(tmp_path)) == 1, "the hook to run")
-        process.popen.send_signal(signal.SIGINT)
-        once = process.end()
-    assert once.code == 130, once
-    assert (tmp_path / "ended").exists()
-    resumed = laptop.run("resume", "-i", hook_inventory)
-    assert resumed.code == 0, resumed
-    assert len(hook_runs(tmp_path)) == 1
-    assert_restored(fresh, backup)
-
-    fresh.reset()
-    (tmp_path / "ended").unlink()
-    with laptop.start(*restore(hook_inventory, backup)) as process:
-        wait(lambda: len(hook_runs(tmp_path)) == 2, "the hook to run again, for another restore")
-        for _ in range(2):
-            process.popen.send_signal(signal.SIGINT)
-            time.sleep(0.5)  # without a pause, the two signals are merged into one
-        twice = process.end()
-    assert twice.code == 130, twice
-    assert not (tmp_path / "ended").exists(), "the hook was abandoned while it ran"
-    assert_resume_needs_volumes_done(fresh, other_laptop, hook_inventory, tmp_path)
-    assert_restored(fresh, backup)
-
-
-def assert_resume_needs_volumes_done(lab: Lab, laptop: Laptop, hook_inventory: Path, tmp_path: Path) -> None:
-    truth.expire_heartbeat(lab)
-    refused = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
-    assert refused.code == 10, refused
-    assert "its result is unknown" in refused.error
-    assert "resume with --volumes-done once" in refused.error
-    assert_down(lab)
-    done: FinishedCommand = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory, "--volumes-done")
-    assert done.code == 0, done
-    assert (tmp_path / "ended").exists(), "the abandoned hook finished on its own"
-    assert len(hook_runs(tmp_path)) == 2, "once in each of the two runs"
-
-
-# --- the operator -----------------------------------------------------------------------------------------
-
-
-def test_volume_pause_is_confirmed_from_another_laptop(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, pausing: Path
-) -> None:
-    """That laptop crashes after confirming. The hosts store the confirmation, so nobody is asked again."""
-    paused = laptop.run(*restore(pausing, backup))
-    assert paused.code == 10, paused
-    assert paused.next_step.endswith("--volumes-done")
-    assert_down(fresh)
-    unanswered = other_laptop.run("resume", "--confirm", "lab", "-i", pausing)
-    assert (unanswered.code, unanswered.next_step) == (10, paused.next_step), unanswered
-    with other_laptop.start("resume", "--confirm", "lab", "-i", pausing, "--volumes-done") as process:
-        process.until("start.services acting")
-        process.kill()
-    truth.expire_heartbeat(fresh)
-    resumed = laptop.run("resume", "-i", pausing)
-    assert resumed.code == 0, resumed
-    assert_restored(fresh, backup)

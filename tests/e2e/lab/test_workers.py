@@ -31,6 +31,8 @@ def test_run_stays_open_until_failed_worker_is_restarted(
     for master in MASTERS:
         assert truth.active(fresh, master.name) == ["inactive"] * 3, f"{master.name} is held down"
     (run,) = truth.runs(fresh)
+    unanswered = laptop.run("resume", "-i", custom_inventory)
+    assert (unanswered.code, unanswered.next_step) == (10, paused.next_step), unanswered
 
     partial = laptop.run("resume", "-i", custom_inventory, "--volumes-done")
     assert partial.code == 10, partial

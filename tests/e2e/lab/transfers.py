@@ -1,8 +1,4 @@
-"""Faults while a snapshot is copied from master to master.
-
-Each test ends with the right file on every master, or with a clear refusal. No transfer key, process or partial file
-may remain (see `truth.leftovers`).
-"""
+"""Faults while a snapshot is copied from master to master. The stories of host faults begin with them."""
 
 from __future__ import annotations
 
@@ -48,23 +44,7 @@ def stalled_ssh(scene: Scene, host: str) -> Iterator[None]:
         scene.lab.exec(host, ["sh", "-c", "[ ! -e /usr/bin/ssh.real ] || mv /usr/bin/ssh.real /usr/bin/ssh"])
 
 
-def test_transfer_bypasses_dead_relay(scene: Scene) -> None:
-    """The master in the middle of the chain loses power while it forwards the snapshot."""
-    with scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore, *RATE_LIMIT) as process:
-        wait_for_partial_snapshot(scene, LAST)
-        scene.lab.kill(MIDDLE)
-        ended = process.end()
-    assert ended.code == 10, ended
-    assert MIDDLE in ended.error
-    for host in (HEAD, LAST):
-        assert f"{host} stage.push done" in ended.err, "the other masters still receive the snapshot"
-    scene.lab.wake(MIDDLE)
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
-
-
-def test_resume_removes_leftover_transfer_key(scene: Scene) -> None:
+def cut_power_during_transfer(scene: Scene) -> None:
     """A master and the laptop lose power while a transfer key is authorized on that master."""
     with stalled_ssh(scene, HEAD), scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore) as process:
         wait(lambda: scene.lab.succeeds(MIDDLE, ["grep", "-q", "orchestrator", KEYS]), "authorized transfer key")
@@ -73,13 +53,9 @@ def test_resume_removes_leftover_transfer_key(scene: Scene) -> None:
     scene.lab.wake(MIDDLE)
     authorized_keys = scene.lab.exec(MIDDLE, ["cat", KEYS])
     assert 'restrict,expiry-time="' in authorized_keys and 'command="exec cat >/run/orchestrator-' in authorized_keys
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    assert "orchestrator" not in scene.lab.exec(MIDDLE, ["cat", KEYS])
-    scene.assert_restored()
 
 
-def test_corruption_during_transfer_is_detected(scene: Scene) -> None:
+def corrupt_transfer(scene: Scene) -> None:
     """A byte changes on a master's disk while the snapshot arrives there."""
     with scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore, *RATE_LIMIT) as process:
         wait_for_partial_snapshot(scene, MIDDLE)
@@ -88,9 +64,6 @@ def test_corruption_during_transfer_is_detected(scene: Scene) -> None:
         ended = process.end()
     assert ended.code == 10, ended
     assert MIDDLE in ended.error and "sha256" in ended.error
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    scene.assert_restored()
 
 
 SSHD_DROP_IN = "/etc/ssh/sshd_config.d/no-masters.conf"
@@ -105,16 +78,3 @@ def refusing_other_masters(scene: Scene, host: str) -> Iterator[None]:
         yield
     finally:
         scene.lab.exec(host, ["sh", "-c", f"rm {SSHD_DROP_IN}; systemctl restart ssh"])
-
-
-def test_transfer_falls_back_to_laptop_when_masters_cannot_connect(scene: Scene) -> None:
-    saved = scene.laptop.home / "saved.plan"
-    _, *arguments, confirm, cluster = scene.restore
-    planned = scene.laptop.run("plan", *arguments, "--steps", "-o", saved)
-    assert planned.code == 0, planned
-    assert f"this laptop -> {HEAD} -> {MIDDLE} -> {LAST}" in " ".join(planned.out.split())
-    with refusing_other_masters(scene, MIDDLE), refusing_other_masters(scene, LAST):
-        ended = scene.laptop.run("apply", saved, confirm, cluster)
-    assert ended.code == 0, ended
-    assert f"cannot send the file to {MIDDLE}" in ended.err
-    scene.assert_restored()
