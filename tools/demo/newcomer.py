@@ -81,5 +81,5 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     operator.run_command(
         "resume", 0, "restored: every member is proven", "outage", "s, from the first", "this one took"
     )
-    operator.run_command("status", 0, "No run is open", "complete", "finish")
+    operator.run_command("status", 0, "No run is open", "complete", "finish", "No restore is needed")
     operator.run_command("report", 0, "report.html")

@@ -13,6 +13,7 @@ import os
 import shlex
 import sys
 import time
+import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -89,8 +90,15 @@ class DemoScenario:
         self.cluster.create()
         await self.cluster.switch_on()
         await self.cluster.wait_healthy(self.cluster.masters)
+        await self._create_kube_system()
         await self._wait_for_keys("/registry/minions/", len(self.cluster.site.hosts), "host has registered its Node")
         await self._wait_for_keys("/registry/leases/kube-system/", masters, "API server has a Lease")
+
+    async def _create_kube_system(self) -> None:
+        """Do what a real API server does first. Without this namespace, a restored cluster looks like an empty one."""
+        namespace = kubernetes_objects.object_bytes("v1", "Namespace", "", "kube-system", str(uuid.uuid4()))
+        member = self.cluster.member(self.cluster.masters[0])
+        await asyncio.to_thread(member.put, {"/registry/namespaces/kube-system": namespace}, are_new=True)
 
     async def _wait_for_keys(self, prefix: str, count: int, description: str) -> None:
         """Wait until every host has written its key.

@@ -64,7 +64,7 @@ def draw(demo: Path) -> None:
     draw_lines(screen_lines(recorded["status"]), "status", "status")
     draw_lines(live_frame(recorded["resume"], "start"), "live", "resume")
     (page,) = home.glob("state/orchestrator/*/*/report.html")
-    chromium(page, "--window-size=900,670", f"--screenshot={PICTURES / 'report.png'}")
+    chromium(page, "--window-size=900,690", f"--screenshot={PICTURES / 'report.png'}")
 
 
 def main(folders: Sequence[str]) -> int:
