@@ -20,6 +20,7 @@ from orchestrator.core.objects.dependencies import (
     cluster_wide_dependencies,
     token_service_account,
 )
+from orchestrator.core.objects.derived import SOURCE_VERSIONS, is_derived_from, presumed_source
 from orchestrator.core.objects.displaced_claims import displaced_volumes, plan_displaced_claim
 from orchestrator.core.objects.immutable import plan_partial_replacement, rejects_fields
 from orchestrator.core.objects.owners import (
@@ -44,7 +45,13 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.requests import get_object_request, is_retryable, is_write_conflict, write_request
 from orchestrator.core.objects.resource_names import kubectl_name
-from orchestrator.core.objects.revert import guard_doubtful_write, guard_whole_write, plan_revert
+from orchestrator.core.objects.revert import (
+    ONLY_BY_NAME,
+    guard_doubtful_write,
+    guard_unnamed_write,
+    guard_whole_write,
+    plan_revert,
+)
 from orchestrator.core.objects.sanitize import changed_fields
 from orchestrator.core.objects.served_versions import has_inline_status
 from orchestrator.core.objects.service_addresses import (
@@ -119,6 +126,8 @@ class _RecoveryPlanner:
         self.live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
         skip_reasons = await self._skip_reasons(selection.values)
         skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
+        direct = [key for key, target in (self.request.undo or {}).items() if target.is_direct]
+        unnamed = {key: skips.pop(key) for key in direct if skips.get(key) in ONLY_BY_NAME}
         chosen = {key: value for key, value in selection.values.items() if key not in skips}
         needed, requested = self._parents(chosen, parent_objects)
         items = await self._plan_parents(
@@ -126,14 +135,15 @@ class _RecoveryPlanner:
         )
         chosen = {key: value for key, value in chosen.items() if key not in needed}
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
-        items = await self._with_displaced_claims(items)
+        items = [guard_unnamed_write(item, unnamed.get(item.key)) for item in await self._with_displaced_claims(items)]
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
         items = await self._with_addresses(await self._with_volumes(self._with_owners(items)))
         items, refused = await self._dry_run([*await self._with_live_claims(items), *await self._rebindings(items)])
+        unreadable = await self._plan_unreadable(selection)
         ordered = sort_for_writing(
-            (*map(self._with_changed_fields, items), *selection.unreadable, *map(RecoveryItem, skips, skips.values()))
+            (*map(self._with_changed_fields, items), *unreadable, *map(RecoveryItem, skips, skips.values()))
         )
         written_keys = (item.key for item in ordered if item.action in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
         unknown = {key: paths for key in written_keys if (paths := self.source.unknown_fields.get(key))}
@@ -154,6 +164,20 @@ class _RecoveryPlanner:
         }
         await self._fetch_live(generated)
         return {key: action for key, action in skips.items() if key not in generated or self.responses[key].is_success}
+
+    async def _plan_unreadable(self, selection: Selection) -> list[RecoveryItem]:
+        """Skip each deleted object of an undo that is derived from one that is in the cluster, or comes back."""
+        targets = self.request.undo or {}
+        lost = [item.key for item in selection.unreadable if item.key in targets and targets[item.key].was_deleted]
+        sources = {key: source for key in lost if (source := presumed_source(key))}
+        requests = {source: get_object_request(source, SOURCE_VERSIONS[source.resource]) for source in sources.values()}
+        responses = zip(requests, await self.live.send_batched(list(requests.values())), strict=True)
+        values = {**{key: response.body for key, response in responses if live_uid(response)}, **selection.values}
+        derived = {key for key, source in sources.items() if is_derived_from(key, values.get(source))}
+        return [
+            RecoveryItem(item.key, RecoveryAction.RECREATED_BY_CONTROLLER) if item.key in derived else item
+            for item in selection.unreadable
+        ]
 
     def _parents(self, chosen: ObjectsByKey, parent_objects: ObjectsByKey) -> tuple[set[ObjectKey], set[ObjectKey]]:
         """Return the namespaces and CRDs to plan first, and those of them that are asked for and not just needed."""
@@ -400,7 +424,8 @@ class _RecoveryPlanner:
 
     def _omitted_custom_resources(self, chosen: ObjectsByKey) -> tuple[str, ...]:
         """Return the custom resources for which only the CRD is chosen, although the snapshot also has objects."""
-        defined = {key.name for key in chosen if key.resource == CRDS} - {key.resource for key in chosen}
+        whole = chosen.keys() - self._edited(chosen)
+        defined = {key.name for key in whole if key.resource == CRDS} - {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 
 

@@ -79,6 +79,16 @@ def _writers(
     return [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new, has_atomic_maps=True)]
 
 
+def was_edited_between(
+    old: Mapping[str, Json], new: Mapping[str, Json], between_s: tuple[float | None, float | None]
+) -> bool:
+    """Return whether a manager wrote more than a status after ``old``, and before ``new`` was written ``between_s``."""
+    known = {(entry.get("manager"), entry.get("time")) for entry in _entries(old)}
+    stamps = {(one.get("manager"), one.get("time")) for one in _entries(new) if one.get("subresource") != "status"}
+    times = [time for _, time in stamps - known]  # a write of the scale has no time
+    return len(times) > 1 or any(time and time_within(time, between_s) is None for time in times)
+
+
 def managers_of(value: Mapping[str, Json]) -> set[str]:
     return {str(entry.get("manager")) for entry in _entries(value)}
 

@@ -18,6 +18,8 @@ from orchestrator.core.objects.three_way import revert
 
 Json = Any
 FieldPath = tuple[str | int, ...]
+_STATELESS = ("daemonsets", "deployments", "replicasets")
+"""Workloads that own no lasting volume claims."""
 
 
 def rejects_fields(response: ApiResponse) -> bool:
@@ -58,7 +60,10 @@ def plan_partial_replacement(
         return replace(item, value=accepted)
     if has_same_content(dry_run.body, live.body):
         action = RecoveryAction.DIFFERS if is_allowed else RecoveryAction.CONFLICT
-        return RecoveryItem(item.key, action, f"it differs only in what is immutable: {kept}", obstacle=item.obstacle)
+        reason = f"it differs only in what is immutable: {kept}"
+        if item.reversal and item.key.resource in _STATELESS:
+            reason += "; delete it, which stops its pods, and undo again with --replace"
+        return RecoveryItem(item.key, action, reason, obstacle=item.obstacle)
     if not is_allowed:
         reason = f"immutable: {kept}; --keep-immutable restores the rest"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")

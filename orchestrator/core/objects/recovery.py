@@ -100,7 +100,7 @@ class RecoveryItem:
     was_encrypted: bool = False
     claim_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
-    obstacle: Literal["immutable", "later-change", "doubt"] | None = None
+    obstacle: Literal["immutable", "later-change", "doubt", "unnamed"] | None = None
     reversal: Reversal | None = None
 
     @property

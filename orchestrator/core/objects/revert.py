@@ -26,6 +26,10 @@ Json = Any
 Object = Mapping[str, Json]
 Step = tuple[Object, Object]
 """An object before and after a write."""
+ONLY_BY_NAME = {
+    RecoveryAction.FINISHED: "it had finished and would run again, so it is recovered only by name",
+    RecoveryAction.EXCLUDED: "its kind is recovered only by name",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,12 +40,14 @@ class UndoTarget:
         steps: The action's writes, unless it deleted the object. Others may have written between them.
         later_edit: Describes the last later change by a person or a tool, if the WAL has one.
         doubt: If the write may not belong to the action, why. It is then reported, and not reverted.
+        is_direct: Whether a person or a tool wrote the object itself, and not its owner or its namespace.
     """
 
     was_deleted: bool
     steps: tuple[Step, ...] = field(default=(), repr=False)
     later_edit: str = ""
     doubt: str = ""
+    is_direct: bool = False
 
 
 def plan_revert(
@@ -87,6 +93,13 @@ def guard_whole_write(item: RecoveryItem, target: UndoTarget, live: ApiResponse,
 def guard_doubtful_write(item: RecoveryItem, target: UndoTarget) -> RecoveryItem:
     if target.doubt and item.action in WRITE_ACTIONS:
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, target.doubt, obstacle="doubt")
+    return item
+
+
+def guard_unnamed_write(item: RecoveryItem, skip: RecoveryAction | None) -> RecoveryItem:
+    """Turn the creation of an object that a recovery would ``skip`` into a conflict."""
+    if skip and item.action is RecoveryAction.CREATE:
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, ONLY_BY_NAME[skip], obstacle="unnamed")
     return item
 
 

@@ -228,9 +228,13 @@ class ActionFinder:
         return None
 
     def _replacing_action(self, edit: Edit) -> Action | None:
-        """`kubectl replace --force` deletes its objects, waits until they are gone, and creates them again."""
+        """With `--force`, `kubectl replace` deletes all its objects and creates them again; `apply` one at a time."""
         deletion = self._by_deleted_key.pop(edit.key, None)
-        if deletion is None or edit.author.name != "kubectl-replace" or deletion.helm_record:
+        if deletion is None or deletion.helm_record:
+            return None
+        is_immediate = len(deletion.edits) == 1 and _is_within(deletion, edit, _PAUSE_S)
+        is_forced_apply = edit.author.name == "kubectl-client-side-apply" and is_immediate
+        if edit.author.name != "kubectl-replace" and not is_forced_apply:
             return None
         if deletion.edits[0].revision < self.first or not _is_within(deletion, edit, _FOLLOW_S):
             return None

@@ -2,6 +2,7 @@
 
 A request names the revision that it replaces, so a snapshot's value of that revision is *proven* to be the last one.
 If the snapshot is older than that revision, the object was written in between, though often only its status.
+An update can show that, by its generation and its field managers. A deletion cannot.
 """
 
 from __future__ import annotations
@@ -12,8 +13,10 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.objects.authors import was_edited_between
 from orchestrator.core.objects.resource_names import kubectl_name
-from orchestrator.core.replay.edits import Edit, ObjectReader
+from orchestrator.core.objects.sanitize import SYSTEM_ANNOTATIONS
+from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.replay.inference import InferredLog, LoggedWrite
 from orchestrator.core.replay.reconstruction import history_entries
 from orchestrator.core.text import truncate_list
@@ -32,6 +35,7 @@ class UnprovenValue(NamedTuple):
     version: KeyVersion
     origin: str
     write: LoggedWrite
+    lacks_only_status: bool = False
 
 
 @dataclass(slots=True)
@@ -77,17 +81,45 @@ class EarlierValues:
                 value = unproven.version.value
                 if edit.lacks_old and _uid(value, edit.write.key, reader) == edit.uid:
                     edit.old = value
+                    if _is_only_edit_since(edit, reader):
+                        self.unproven[edit.write.key] = unproven._replace(lacks_only_status=True)
             yield edit
 
     def lacks_proof(self, edit: Edit) -> bool:
         return edit.write.key not in self.proven and (edit.lacks_old or self._has_unproven(edit))
 
     def unproven_origins(self, edits: Iterable[Edit]) -> dict[ObjectKey, str]:
-        return {edit.key: self.unproven[edit.write.key].origin for edit in edits if self._has_unproven(edit)}
+        values = {edit.key: self.unproven[edit.write.key] for edit in edits if self._has_unproven(edit)}
+        return {key: value.origin for key, value in values.items() if not value.lacks_only_status}
 
     def _has_unproven(self, edit: Edit) -> bool:
         value = self.unproven.get(edit.write.key)
         return value is not None and value.write.revision == edit.revision and value.version.value is edit.old
+
+
+def _is_only_edit_since(edit: Edit, reader: ObjectReader) -> bool:
+    """Return whether an update made all of its difference from the backup's value, except in the status.
+
+    The generation counts the changes of the spec. Nothing counts those of the metadata, which must be the same.
+    """
+    old = reader.read(edit.old, edit.write.key)
+    new = reader.read(edit.write.value, edit.write.key)
+    if old is None or new is None or not (generation := old["metadata"].get("generation")):
+        return False
+    status = new.get("status")
+    is_unobserved = isinstance(status, Mapping) and status.get("observedGeneration") == generation
+    return (
+        new["metadata"].get("generation") == generation + 1
+        and (is_unobserved or edit.author.time_s is not None)
+        and _edited_metadata(old) == _edited_metadata(new)
+        and not was_edited_between(old, new, (edit.write.time_s, edit.write.until_s))
+    )
+
+
+def _edited_metadata(value: Object) -> list[object]:
+    metadata = value["metadata"]
+    annotations = {item for item in (metadata.get("annotations") or {}).items() if item[0] not in SYSTEM_ANNOTATIONS}
+    return [annotations, *(metadata.get(name) or None for name in ("labels", "finalizers", "ownerReferences"))]
 
 
 def first_replacements(log: InferredLog) -> Iterator[LoggedWrite]:

@@ -8,6 +8,7 @@ from functools import cache, lru_cache, partial
 from typing import Any
 
 from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
+from orchestrator.core.objects.derived import USUALLY_DERIVED, presumed_source
 from orchestrator.core.objects.differences import without_bookkeeping
 from orchestrator.core.objects.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, recorded_release
 from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
@@ -88,6 +89,11 @@ class Edit:
     def deletes_lasting_dependent(self) -> bool:
         """Whether this deletes an object that normally lives as long as its owner, such as an operator's Secret."""
         return self.verb.is_deletion and bool(self.owners) and self.key.resource not in _DISPOSABLE
+
+    @property
+    def may_delete_handmade_object(self) -> bool:
+        """Whether only its kind suggests that the deleted object was a controller's."""
+        return self.verb.is_deletion and self.lacks_old and self.key.resource in USUALLY_DERIVED
 
     @property
     def lacks_old(self) -> bool:
@@ -192,6 +198,8 @@ def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
     """Return whether the cluster makes such a write by itself, although nothing in the object says so."""
     if key.resource in ROUTINE_RESOURCES or _AUTOMATIC_API_SERVICE in _texts(value, "labels"):
         return True
+    if key.resource in USUALLY_DERIVED and not value["metadata"]:
+        return presumed_source(key) is not None
     if key.resource in _MAINTAINED_BY_CONTROLLERS:
         return all(map(is_control_plane, managers_of(value)))
     if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the disk

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.created import CreatedObject
+from orchestrator.core.objects.derived import USUALLY_DERIVED
 from orchestrator.core.objects.helm import VERB_BY_STATUS
 from orchestrator.core.objects.resource_names import LabelSelector, kubectl_name
 from orchestrator.core.objects.revert import Step, UndoTarget
@@ -114,11 +115,12 @@ def plan_undo(
     targets: dict[ObjectKey, UndoTarget] = {}
     created: list[CreatedObject] = []
     own = _by_object(scope.own)
+    direct = {id(edit) for action in actions for edit in action.edits}
     for key, writes in (own | others).items():
         first = writes[0]
         last = writes[-1]
         later = _describe_later_edit(last, latest.get(key), reader)
-        if reason := _reason_to_leave(writes, own, reader):
+        if reason := _reason_to_leave(writes):
             scope.leave(reason, *writes)
         elif first.verb is not ChangeVerb.CREATED:
             steps = () if last.verb.is_deletion else _steps(writes, reader)
@@ -126,7 +128,7 @@ def plan_undo(
             earlier[first.write.key] = first.old if first.old and is_known else LOST_VALUE
             verb = "deleted" if last.verb.is_deletion else "changed"
             doubt = f"{verb} at revision {first.revision}, perhaps by someone else" if key in doubtful else ""
-            targets[key] = UndoTarget(last.verb.is_deletion, steps or (), later, doubt)
+            targets[key] = UndoTarget(last.verb.is_deletion, steps or (), later, doubt, id(last) in direct)
         else:
             objection = later or _describe_predecessor(first, previous.get(key))
             created.append(CreatedObject(key, reader.read(last.write.value, last.write.key), objection))
@@ -150,9 +152,7 @@ def _by_object(edits: Sequence[Edit]) -> dict[ObjectKey, list[Edit]]:
     return writes
 
 
-def _reason_to_leave(
-    writes: Sequence[Edit], own: Mapping[ObjectKey, Sequence[Edit]], reader: ObjectReader
-) -> LeftBecause | None:
+def _reason_to_leave(writes: Sequence[Edit]) -> LeftBecause | None:
     """Return why the action's own writes of an object need no undo."""
     first = writes[0]
     key = first.key
@@ -160,14 +160,10 @@ def _reason_to_leave(
         return LeftBecause.TEMPORARY if writes[-1].verb.is_deletion else None
     if key.resource in ("jobs", "pods") and any(edit.is_hook and edit.verb is ChangeVerb.CREATED for edit in writes):
         return LeftBecause.HOOK
-    if not (first.lacks_old and first.verb.is_deletion):
-        return None
-    # An unknown value is no loss if the cluster derives it from other objects.
-    is_derived = first.is_by_controller or (key.resource, key.name) == ("configmaps", "kube-root-ca.crt")
-    if key.resource == "endpoints" and (services := own.get(key._replace(resource="services"))):
-        service = reader.read(services[0].old, services[0].write.key)
-        is_derived = service is None or bool((service.get("spec") or {}).get("selector"))
-    return LeftBecause.CONTROLLER if is_derived else None
+    is_lost = first.lacks_old and first.verb.is_deletion
+    # Only the live cluster can tell whether something derives the others again.
+    is_clusters_own = first.is_by_controller and key.resource not in USUALLY_DERIVED
+    return LeftBecause.CONTROLLER if is_lost and is_clusters_own else None
 
 
 def _steps(writes: Sequence[Edit], reader: ObjectReader) -> tuple[Step, ...] | None:

@@ -90,7 +90,9 @@ def _listed_edits(inside: Sequence[Edit], actions: Sequence[Action], revisions: 
         parts = at_ends
     listed = [edit for edits in parts for edit in edits]
     # Nothing tells whether a person or its controller has deleted or trimmed an object that has an owner.
-    return listed or [edit for edit in inside if edit.owners and not edit.author.name]
+    return listed or [
+        edit for edit in inside if (edit.owners or edit.may_delete_handmade_object) and not edit.author.name
+    ]
 
 
 class _Subject:
@@ -120,6 +122,8 @@ class _Subject:
         someone = LeftBecause.CONTROLLER if edit.is_by_controller else LeftBecause.OTHER_AUTHOR
         if edit.verb is ChangeVerb.CREATED or is_other_author or edit.key in self._keys:
             return someone
+        if edit.may_delete_handmade_object:
+            return None
         old = self._reader.read(edit.old, edit.write.key, only_metadata=True)
         if edit.is_by_controller and not author:
             may_stay_gone = (

@@ -14,7 +14,7 @@ from orchestrator.core.replay.undo import RevisionRange, Undo
 from orchestrator.core.replay.undo_scope import LeftBecause
 from orchestrator.core.report.action_lines import contrast_values
 from orchestrator.core.text import pluralize, truncate_list
-from orchestrator.errors import NextStep, RefusedError, Render, suggest_command, suggest_retry
+from orchestrator.errors import NextStep, RefusedError, Render, suggest_command, suggest_retry, suggest_variant
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -132,7 +132,8 @@ class UndoReport:
             if item.obstacle == "later-change":
                 name = f"{kubectl_resource(key)}/{key.name}"
                 return suggest_command("changes", name, namespace=key.namespace, diff=True)
-        return None
+        unnamed = [f"{kubectl_resource(item.key)}/{item.key.name}" for item in plan.items if item.obstacle == "unnamed"]
+        return suggest_variant("recover", *unnamed) if unnamed else None
 
     def _kept(self) -> tuple[KeptObject, ...]:
         return tuple(KeptObject(object=kubectl_name(key), why=why) for key, why in self.created.items() if why)

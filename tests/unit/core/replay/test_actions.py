@@ -246,3 +246,21 @@ def test_writes_of_one_transaction_are_one_action():
     assert len(ActionFinder().add_all((first, second, third)).actions) == 2
     third.write = third.write._replace(revision=second.revision)
     assert len(ActionFinder().add_all((first, second, third)).actions) == 1
+
+
+@pytest.mark.parametrize(("pause_s", "count"), [(0, 1), (6, 2)])
+def test_forced_apply_is_one_action(pause_s, count):
+    cluster = Cluster([(b"/registry/deployments/pay/web", b"{}")])
+    cluster.delete("deployments/pay/web")
+    cluster.pause(pause_s)
+    cluster.put("deployments/pay/web")
+    assert len(cluster.found().actions) == count
+
+
+def test_deletion_of_an_unknown_value_is_not_left_to_controllers_for_its_kind_alone():
+    paths = ("replicasets/pay/bare", "services/endpoints/pay/db", "configmaps/pay/conf")
+    cluster = Cluster([(f"/registry/{path}".encode(), b"{}") for path in paths])
+    for path in paths:
+        cluster.delete(path)
+    targets = cluster.undo_last().targets
+    assert {key.name: one.is_direct for key, one in targets.items()} == {"bare": True, "db": False, "conf": True}

@@ -1,0 +1,41 @@
+"""A backup's value needs no override if the update shows that only the status has changed in between."""
+
+import json
+
+import pytest
+
+from orchestrator.core.replay.earlier import EarlierValues, UnprovenValue
+from orchestrator.core.replay.edits import find_edits
+from orchestrator.etcd.history import KeyVersion
+from tests.unit.core.replay.test_actions import READER, Cluster
+
+KEY = b"/registry/deployments/pay/web"
+
+
+def deployment(generation, observed=1, **metadata):
+    metadata |= {"name": "web", "uid": "1", "generation": generation}
+    parts = {"metadata": metadata, "spec": {"replicas": generation}, "status": {"observedGeneration": observed}}
+    return json.dumps({"apiVersion": "apps/v1", "kind": "Deployment", **parts}).encode()
+
+
+@pytest.mark.parametrize(
+    ("written", "is_proven"),
+    [
+        pytest.param(deployment(2), True, id="the next generation"),
+        pytest.param(deployment(3), False, id="a missing generation"),
+        pytest.param(deployment(2, observed=2), False, id="a generation from before the write"),
+        pytest.param(deployment(2, labels={"team": "pay"}), False, id="a label of unknown age"),
+        pytest.param(deployment(2, managedFields=[{"time": "2030-01-31T13:00:00Z"}]), False, id="an earlier edit"),
+    ],
+)
+def test_update_can_prove_the_backups_value(written, is_proven):
+    cluster = Cluster([(KEY, b"{}")])
+    cluster.write("deployments/pay/web", written)
+    cluster.pause()
+    log = cluster.infer()
+    (write,) = (write for write in log.writes() if write.key == KEY)
+    value = UnprovenValue(KeyVersion(KEY, 1, 1, 1, deployment(1)), "a backup", write)
+    earlier = EarlierValues(log, log.first_revision, unproven={KEY: value})
+    (edit,) = earlier.complete(find_edits([write], b"/registry/", READER, {}), READER)
+    assert edit.old == deployment(1)
+    assert bool(earlier.unproven_origins([edit])) is not is_proven
