@@ -7,6 +7,7 @@ if [ "$(id -u)" != 0 ]; then
     echo "next: make test" >&2
     exit 1
 fi
+sh "$(dirname "$0")/lab/cgroups.sh"
 
 packages="openssh-server sudo busybox-static python3-venv"
 if [ "${1:-}" = full ]; then

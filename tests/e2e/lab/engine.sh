@@ -48,6 +48,7 @@ start_engine() {
     fi
 }
 
+sh "$(dirname "$0")/cgroups.sh"
 if ! have_compose || ! command -v docker >/dev/null || ! command -v mmdebstrap >/dev/null; then
     install_packages
 fi
