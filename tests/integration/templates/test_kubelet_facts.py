@@ -3,6 +3,8 @@
 import base64
 from dataclasses import replace
 
+import pytest
+
 from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.start_requirements import read_start_requirements
 from tools.demo.certificates import CertificateAuthority
@@ -19,6 +21,7 @@ def kubelet_of(host, arguments, environment_file=""):
     return parse_kubelet(isolated.facts("observe/host.sh", **values))
 
 
+@pytest.mark.e2e
 def test_stopped_kubelet_is_read_from_its_unit_and_files(host):
     (host.root / "config").write_text("containerRuntimeEndpoint: unix:///run/containerd/containerd.sock\n")
     (host.root / "flags").write_text('# --hostname-override=comment\nARGS="--hostname-override=ip-7 --v=2"\n')
@@ -26,6 +29,7 @@ def test_stopped_kubelet_is_read_from_its_unit_and_files(host):
     assert (kubelet.configured_for, kubelet.configured_name) == ("containerd", "ip-7")
 
 
+@pytest.mark.e2e
 def test_flag_overrides_the_configuration_and_a_variable_is_unknown(host):
     (host.root / "config").write_text("containerRuntimeEndpoint: unix:///run/containerd/containerd.sock\n")
     flags = f"--config={host.root}/config --container-runtime-endpoint=unix:///run/cri-dockerd.sock"
@@ -33,6 +37,7 @@ def test_flag_overrides_the_configuration_and_a_variable_is_unknown(host):
     assert (kubelet.configured_for, kubelet.configured_name) == ("docker", "")
 
 
+@pytest.mark.e2e
 def test_certificate_is_found_relative_to_the_kubeconfig(host):
     CertificateAuthority.new("ca").issue(host.root / "client", ["worker"])
     (host.root / "kubeconfig").write_text("users:\n- user:\n    client-certificate: client.crt\n")

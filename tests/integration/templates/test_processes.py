@@ -22,6 +22,8 @@ import pytest
 
 from tests.integration.templates.host import FakeHost, ScriptResult
 
+pytestmark = pytest.mark.e2e  # many systems allow namespaces only to root
+
 NOWHERE = "00000000:0000"
 EXITS_AT_ONCE = "trap 'exit 0' TERM"
 HANGS = "trap 'signals=x$signals; [ $signals = x ] || exit 0' TERM"
