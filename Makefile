@@ -7,9 +7,13 @@ PYTEST := .venv/bin/python -m pytest -q
 export PYTHONWARNINGS := ignore:DSA is deprecated
 # Without bytecode, each of hundreds of processes would compile the same modules again.
 unexport PYTHONDONTWRITEBYTECODE
+# A prerequisite that renews the virtual environment $1 if PYTHON= names another Python than it has.
+if_other_python = $(shell PYTHON="$(PYTHON)" sh tools/venv.sh differs $1 && echo other-python)
+# The make of macOS is too old for this option.
+OUTPUT_SYNC := $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
 define HELP
-Test (see tests/README.md):
+Test (see tests/README.md; PYTHON= chooses the Python):
   make check           ruff, mypy and the unit tests; needs only Python
   make test            check, shellcheck, the simulator and the integration tests; Linux, no root, no Docker
   make e2e             the installed wheel, and restores of real Kubernetes; needs root, and says what it installs
@@ -34,14 +38,19 @@ Maintain:
 endef
 export HELP
 
-.PHONY: help venv
+.PHONY: help venv other-python needs-linux
 help:
 	@echo "$$HELP"
 
 venv: $(VENV_READY)
 
-$(VENV_READY): pyproject.toml tests/constraints.txt
-	python3 -m venv .venv
+needs-linux:
+	@[ "$$(uname -s)" = Linux ] || { \
+		printf 'error: make %s needs Linux, and this is %s\nnext: make check\n' "$(MAKECMDGOALS)" "$$(uname -s)" >&2; \
+		exit 64; }
+
+$(VENV_READY): pyproject.toml tests/constraints.txt $(call if_other_python,.venv)
+	@sh tools/venv.sh create .venv
 	$(PIP) --no-compile --constraint tests/constraints.txt --editable '.[dev]'
 	touch $@
 
@@ -53,10 +62,10 @@ $(PUBLISH_READY): $(VENV_READY)
 
 .PHONY: check test lint types unit unit-first unit-second shellcheck sim integration programs
 check: $(VENV_READY)
-	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target unit lint types
+	@$(MAKE) --no-print-directory --jobs=3 $(OUTPUT_SYNC) unit lint types
 
 # The integration tests spend much of their time waiting, while the simulator and shellcheck are CPU-bound.
-test: check
+test: needs-linux programs check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
 
 lint: $(VENV_READY)
@@ -120,10 +129,13 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
-.PHONY: e2e-full full-loopback full-lab full-kubeadm full-kublr full-external-etcd
+.PHONY: e2e-full full-other-linux full-loopback full-lab full-kubeadm full-kublr full-external-etcd
 e2e-full:
 	@sh tests/e2e/prepare.sh full
-	@sh .ci/stages e2e-images full-loopback full-lab full-kublr full-external-etcd full-kubeadm
+	@sh .ci/stages e2e-images full-other-linux full-loopback full-lab full-kublr full-external-etcd full-kubeadm
+
+full-other-linux: programs
+	.venv/bin/python -m tests.e2e.other_linux make demo test
 
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.
 full-loopback: $(PUBLISH_READY) programs
@@ -163,7 +175,7 @@ test-shells: programs
 .PHONY: constraints kubernetes-schema record-release release
 # Without pins, a new release of any package could fail the tests of a commit that passed the day before.
 constraints:
-	python3 -m venv .cache/newest
+	@sh tools/venv.sh create .cache/newest
 	.cache/newest/bin/pip install --quiet --disable-pip-version-check '.[dev]'
 	.cache/newest/bin/pip freeze --exclude etcd-orchestrator >tests/constraints.txt
 	rm -r .cache/newest

@@ -18,6 +18,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 os.umask(0o022)  # tests compare the modes of files
 os.environ["PATH"] = programs.search_path()
+os.environ[programs.upstream.SITE_VARIABLE] = "off"  # `make programs` may download from GitHub; a test may not
 
 # Use the same examples in every run, however busy the machine is. `make fuzz` searches for new ones.
 settings.register_profile(

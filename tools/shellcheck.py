@@ -67,7 +67,7 @@ def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
 def main() -> int:
     """Run shellcheck and return its exit status."""
     try:
-        (shellcheck,) = programs.provide("shellcheck")
+        programs.provide("shellcheck")
     except programs.MissingProgramError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
@@ -81,7 +81,7 @@ def main() -> int:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
         options = ("--shell=dash", "--severity=warning", "--format=gcc")
-        return subprocess.run([shellcheck, *options, *texts], cwd=directory, check=False).returncode
+        return subprocess.run([programs.find("shellcheck"), *options, *texts], cwd=directory, check=False).returncode
 
 
 if __name__ == "__main__":

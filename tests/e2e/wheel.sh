@@ -8,7 +8,7 @@ mkdir -p "$1"
 cd "$1"
 
 "$checkout/.venv/bin/python" -m build --wheel --no-isolation --outdir . "$checkout" >/dev/null
-python3 -m venv venv
+"$checkout/.venv/bin/python" -m venv venv
 venv/bin/pip install --quiet --disable-pip-version-check ./*.whl
 # Only the test runner is pinned. pip leaves the packages above as they are.
 grep -iE '^(pytest|pytest-asyncio|pytest-xdist|hypothesis)==' "$checkout/tests/constraints.txt" >runner.txt

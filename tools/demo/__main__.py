@@ -24,6 +24,7 @@ from tools import programs
 from tools.demo import cluster, hosts
 from tools.demo.host import init
 from tools.demo.paths import hosts_directory, quoted, remove_hosts_directory
+from tools.programs.packages import SYSTEM_PROGRAMS
 
 PROJECT = Path(__file__).parents[2]
 DEFAULT_FOLDER = PROJECT / ".demo"
@@ -183,7 +184,7 @@ def main() -> int:
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(directory / "cache/python"))
     try:
         _require_linux()
-        programs.provide_etcd(needs_etcdutl=False)
+        programs.provide("etcd", needs_etcdutl=False, installed=(*SYSTEM_PROGRAMS, "openssl"))
         with _lock_directory(directory):
             status = _run_scenario(_scenario_argv(arguments, directory))
             _finish(directory, status, keep=arguments.keep, took_s=time.monotonic() - started_s)

@@ -3,20 +3,15 @@
 # make demo-clean      remove everything that the demo left behind
 DEMO_FOLDER := .demo
 DEMO_PYTHON := $(DEMO_FOLDER)/venv/bin/python
-PYTHON ?= python3
 
-.PHONY: demo demo-clean demo-needs-linux
+.PHONY: demo demo-clean
 demo: $(DEMO_FOLDER)/venv/ready
 	@PYTHONPYCACHEPREFIX="$$PWD/$(DEMO_FOLDER)/cache/python" $(DEMO_PYTHON) -m tools.demo $(DEMO)
 
-demo-needs-linux:
-	@[ "$$(uname -s)" = Linux ] || { echo "error: the demo needs Linux, and this is $$(uname -s)" >&2; exit 64; }
-
 # Package caches also stay inside the demo's directory.
-$(DEMO_FOLDER)/venv/ready: pyproject.toml | demo-needs-linux
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "error: Python 3.11 or newer is needed; next: make demo PYTHON=python3.11")'
+$(DEMO_FOLDER)/venv/ready: pyproject.toml $(call if_other_python,$(DEMO_FOLDER)/venv) | needs-linux
+	@sh tools/venv.sh create $(DEMO_FOLDER)/venv
 	@echo "Installing the Python packages into $(DEMO_FOLDER)/venv: once, about a minute."
-	@$(PYTHON) -m venv $(DEMO_FOLDER)/venv
 	@$(DEMO_PYTHON) -m pip install --quiet --disable-pip-version-check --cache-dir $(DEMO_FOLDER)/cache/pip --editable .
 	@touch $@
 
