@@ -59,7 +59,3 @@ def validate_stored(model: type[Model], document: dict[str, Any]) -> Model:
         return model.model_validate(document, extra="ignore")
     except ValidationError as error:
         raise FormatError(f"damaged: {model_fault(error)}") from error
-
-
-DEFAULT_INVENTORY = "orchestrator.yml"
-"""The inventory file that is used if neither `-i` nor the environment names one."""

@@ -16,7 +16,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
 from orchestrator.core.backups.schedule_status import prometheus_metrics
-from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.option_values import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED_DIR, Scripts
 
 ROOT = Path(__file__).parents[1]

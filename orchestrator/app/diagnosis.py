@@ -17,7 +17,7 @@ from orchestrator.core.diagnosis import inquiry
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.findings import needs_diagnosis, with_remedy
+from orchestrator.core.diagnosis.findings import with_remedy
 from orchestrator.core.hosts.earlier_data import read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.symptoms import read_symptoms
@@ -72,8 +72,6 @@ async def add_remedy(
     cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str = ""
 ) -> tuple[Finding, ...]:
     """Let a plan's findings about an outage say what `check` would."""
-    if not needs_diagnosis(findings):
-        return tuple(findings)
     return with_remedy(findings, diagnose(await investigate(cluster, first_clues(cluster, observation, snapshot))))
 
 

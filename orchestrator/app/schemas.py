@@ -17,6 +17,9 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import (  # noqa: F401 - they define documents
     backup_documents,
     changes,
+    check,
+    documents,
+    error,
     fleet,
     objects,
     recovery,

@@ -6,18 +6,10 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.backup_tables import print_backups
-from orchestrator.adapters.stores.codec import make_codec_options
-from orchestrator.app.backups.take import BackupRequest, take_backup
-from orchestrator.app.session.session import Session
-from orchestrator.app.sources import catalog
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import run_command, show
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
-from orchestrator.core.backups.locations import parse_destination
-from orchestrator.core.backups.schedules import retention_days
 from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
@@ -61,6 +53,14 @@ def backup(
     """
     if context.invoked_subcommand:
         return
+
+    from orchestrator.adapters.stores.codec import make_codec_options
+    from orchestrator.app.backups.take import BackupRequest, take_backup
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.backups.locations import parse_destination
+    from orchestrator.core.backups.schedules import retention_days
+
     help_step = suggest_external("orchestrator", "backup", "--help")
     if to is None:
         raise UsageError("name the backup's destination with --to", help_step)
@@ -89,5 +89,10 @@ def list_backups(
 
     Example: orchestrator backup list ~/backups
     """
+    from orchestrator.adapters.screen.backup_tables import print_backups
+    from orchestrator.app.backups import listing
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
-    show(run_command(catalog.list_backups, place, session), session, as_json, print_backups)
+    show(run_command(listing.list_backups, place, session), session, as_json, print_backups)

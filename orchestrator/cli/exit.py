@@ -15,15 +15,14 @@ from types import FrameType
 from typing import Any, NoReturn, TypeVar
 
 from orchestrator.adapters.debug_log import log_path
-from orchestrator.adapters.screen.check_tables import print_error, print_error_text
+from orchestrator.adapters.screen.errors import print_error, print_error_text
 from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
-from orchestrator.app.runs.outage import record_down_components
 from orchestrator.app.session.session import Session
 from orchestrator.cli.choices import render, render_remedy, typed_choices
-from orchestrator.core.report.documents import error_json
+from orchestrator.cli.startup import resume_garbage_collection
+from orchestrator.core.report.error import error_json
 from orchestrator.core.report.output import Export, Result, Suggesting
-from orchestrator.core.report.result import CompletedRun
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
@@ -58,6 +57,7 @@ def run_command(
                 await _add_down_components(outcome.error, session)
             outcomes.append(outcome)
 
+    resume_garbage_collection()
     try:
         with _treat_signals_as_ctrl_c():
             asyncio.run(work())
@@ -74,6 +74,8 @@ def run_command(
 
 async def _add_down_components(error: OrchestratorError, session: Session) -> None:
     if session.connected and session.connected.remotes:
+        from orchestrator.app.runs.outage import record_down_components
+
         await record_down_components(session.connected, error)
 
 
@@ -117,6 +119,8 @@ def show(
         else:
             printer(stdout_console(), result)
     except OSError as error:
+        from orchestrator.core.report.result import CompletedRun
+
         if not isinstance(result, CompletedRun):
             raise
         with suppress(OSError):  # a failure to print must not change the exit code of a run

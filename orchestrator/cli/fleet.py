@@ -9,16 +9,8 @@ from typing import Annotated, cast
 
 import typer
 
-from orchestrator.adapters.config.fleet_file import load_fleet
-from orchestrator.adapters.screen.backup_tables import print_fleet
-from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
-from orchestrator.app.session.session import Session
 from orchestrator.cli import options
-from orchestrator.cli.choices import render, typed_choices
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import run_command, show
-from orchestrator.core.inventory.fleet import choose_clusters
-from orchestrator.core.report.fleet import FleetAction
 from orchestrator.core.timeouts import FLEET_JOB_S
 from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError
@@ -67,6 +59,15 @@ def fleet(
 
     Example: orchestrator fleet verify fleet.yml --label stage=prod
     """
+    from orchestrator.adapters.config.fleet_file import load_fleet
+    from orchestrator.adapters.screen.backup_tables import print_fleet
+    from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.choices import render, typed_choices
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.inventory.fleet import choose_clusters
+    from orchestrator.core.report.fleet import FleetAction
+
     if scheduler and identity:
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
     clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module
@@ -10,6 +9,8 @@ from typing import Any, ClassVar
 
 import typer
 from typer.core import TyperCommand, TyperGroup
+
+from orchestrator.cli.startup import is_completing
 
 MODULES = {
     "init": ("init",),
@@ -94,15 +95,10 @@ _MAX_SUMMARY_LENGTH = 200
 """The length limit for a command's summary. It is so high that Typer wraps a long summary instead of truncating it."""
 
 
-def _import_commands(module: str) -> typer.Typer:
-    """Import a module of commands. Collecting garbage among all its new classes would take a fifth of the time."""
-    gc.disable()
-    try:
-        commands: typer.Typer = import_module(f"orchestrator.cli.{module}").commands
-    finally:
-        gc.freeze()
-        gc.enable()
-    return commands
+def _skip_conversion(parameters: Sequence[Any]) -> None:
+    """Leave the values as they are typed. To convert them, Typer imports pydantic, which doubles a Tab's delay."""
+    for parameter in parameters:
+        parameter.process_value = lambda _context, value: value
 
 
 class CommandContext(typer.Context):
@@ -132,6 +128,8 @@ class CommandGroup(TyperGroup):
         found_name, command, rest = super().resolve_command(ctx, args)
         if command:
             command.context_class = CommandContext
+            if is_completing():
+                _skip_conversion(command.get_params(ctx))
         return found_name, command, rest
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
@@ -145,8 +143,7 @@ class CommandGroup(TyperGroup):
 class LazyGroup(CommandGroup):
     """The root group, which imports a command's module on first use.
 
-    Loading all commands at startup would take a second. This class follows the pattern of "Lazily
-    Loading Subcommands" in Click's documentation.
+    This class follows the pattern of "Lazily Loading Subcommands" in Click's documentation.
     """
 
     def list_commands(self, ctx: Any) -> list[str]:
@@ -158,7 +155,7 @@ class LazyGroup(CommandGroup):
         for module, names in MODULES.items():
             if cmd_name in names and cmd_name not in self.commands:
                 parent = typer.Typer(add_completion=False, rich_markup_mode=None, suggest_commands=False)
-                parent.add_typer(_import_commands(module))
+                parent.add_typer(import_module(f"orchestrator.cli.{module}").commands)
                 group: Any = typer.main.get_command(parent)
                 self.commands.update(group.commands)
         return super().get_command(ctx, cmd_name)

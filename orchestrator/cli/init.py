@@ -7,12 +7,8 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.app.init import command as use_case
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show
-from orchestrator.formats import DEFAULT_INVENTORY
+from orchestrator.core.option_values import DEFAULT_INVENTORY
 
 commands = typer.Typer()
 
@@ -54,6 +50,11 @@ def init(
 
     Example: orchestrator init ops@10.0.0.11
     """
+    from orchestrator.app.init import command as use_case
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
     request = use_case.InitRequest(out, master, described, name, distribution, key, source)
     session = Session.for_files(None, host_timeout=host_timeout, quiet=quiet)

@@ -1,11 +1,10 @@
 """The entry point and the root of the command tree.
 
-This module and `groups` import the rest of the program only when it is needed, so that `--help` is fast.
+The rest of the program is imported only when a command runs, so that help and completion are fast.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import signal
 import sys
@@ -17,6 +16,7 @@ from typing import Annotated, Any, NoReturn
 import typer
 
 from orchestrator.cli.groups import LazyGroup, find_repeated_option
+from orchestrator.cli.startup import is_completing, pause_garbage_collection, resume_garbage_collection
 from orchestrator.cli.streams import flush_and_exit, prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external
 
@@ -71,6 +71,7 @@ def main() -> None:
     sys.argv[1:] = expand_tildes(sys.argv[1:])
     if not sys.warnoptions:  # hide the libraries' deprecation warnings; `python -W default` shows them
         warnings.simplefilter("ignore")
+    pause_garbage_collection()  # until the use case starts
     try:
         _start_log()
         command = typer.main.get_command(app)
@@ -98,6 +99,8 @@ def main() -> None:
         path = context.command_path if context else "orchestrator"
         _drop_unlikely_options(error)
         _fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")))
+    finally:
+        resume_garbage_collection()
     flush_and_exit(code or 0)
 
 
@@ -109,7 +112,7 @@ def _fail(error: OrchestratorError) -> NoReturn:
 
 def _start_log() -> None:
     """Start the debug log, except for help and shell completion, which must be fast."""
-    if sys.argv[1:] and {"-h", "--help"}.isdisjoint(sys.argv) and "_ORCHESTRATOR_COMPLETE" not in os.environ:
+    if sys.argv[1:] and {"-h", "--help"}.isdisjoint(sys.argv) and not is_completing():
         import logging
         import shlex
 

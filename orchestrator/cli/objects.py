@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orchestrator.adapters.screen.snapshot_tables import print_diff, print_listing
-from orchestrator.app.objects import browse
-from orchestrator.app.objects.browse import OUTPUT_FORMATS
-from orchestrator.app.objects.diff import DiffRequest, diff_snapshots
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import export, run_command, show
+from orchestrator.core.option_values import OUTPUT_FORMATS
 from orchestrator.errors import UsageError
+
+if TYPE_CHECKING:
+    from orchestrator.app.snapshots import SnapshotRequest
+
 
 commands = typer.Typer()
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
@@ -44,6 +42,11 @@ def ls(
 
     Example: orchestrator snapshot ls backup.db configmaps -n shop
     """
+    from orchestrator.adapters.screen.snapshot_tables import print_listing
+    from orchestrator.app.objects import browse
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     source = _source(file, identity, at, wal, namespace)
     request = browse.ListRequest(source, _join_kind_and_name(resource, name), "" if everywhere else namespace)
     session = Session.for_files(inventory, quiet=quiet)
@@ -80,6 +83,10 @@ def get(
 
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
+    from orchestrator.app.objects import browse
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import export, run_command
+
     source, wanted = _source(file, identity, at, wal, namespace), _join_kind_and_name(what, name)
     request = browse.GetRequest(
         source, wanted, "" if everywhere else namespace, out, for_apply, show_secrets, encryption_config
@@ -89,6 +96,8 @@ def get(
 
 
 def _source(file: str, identity: Path | None, at: str, wal: list[Path] | None, namespace: str) -> SnapshotRequest:
+    from orchestrator.app.snapshots import SnapshotRequest
+
     # A copied database is accepted as the base, just as it is without `--at`: these commands write nothing.
     return SnapshotRequest.parse(file, identity, at, wal, namespaces=[namespace], overrides=["unhashed"])
 
@@ -118,6 +127,12 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
+    from orchestrator.adapters.screen.snapshot_tables import print_diff
+    from orchestrator.app.objects.diff import DiffRequest, diff_snapshots
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     sources = SnapshotRequest.parse(old, identity), SnapshotRequest.parse(new, identity)
     request = DiffRequest(*sources, encryption_config, values, show_secrets)
     session = Session.for_files(inventory, quiet=quiet)

@@ -12,11 +12,10 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete
-from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
 from orchestrator.core.text import parse_rate
 from orchestrator.core.timeouts import parse_host_timeout
 from orchestrator.errors import UsageError, suggest_external
-from orchestrator.formats import DEFAULT_INVENTORY
 
 FILE, NAME, LOCATION = "FILE", "NAME", "LOCATION"
 """Placeholders for values in the help."""

@@ -9,25 +9,11 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.snapshot_tables import print_changes
-from orchestrator.app.objects.change_log import LogRequest
-from orchestrator.app.objects.changes import ChangesRequest, find_changes
-from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
-from orchestrator.app.objects.recovery_source import RecoveryRequest
-from orchestrator.app.objects.undo_source import UndoRequest
-from orchestrator.app.replay.without_backup import HistoryRequest
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest, parse_at
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import export, run_command, show
-from orchestrator.core.model.finding import OVERRIDABLE
-from orchestrator.core.replay.changes import ChangeFilter
-from orchestrator.core.replay.point import deletion_points
-from orchestrator.core.replay.undo import parse_range
+from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
 from orchestrator.core.times import parse_time
 from orchestrator.errors import UsageError, suggest_retry
-from orchestrator.formats import DEFAULT_INVENTORY
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed", "unproven-value")
@@ -96,6 +82,14 @@ def changes(
 
     Example: orchestrator changes -i cluster.yml --since 2h
     """
+    from orchestrator.adapters.screen.snapshot_tables import print_changes
+    from orchestrator.app.objects.change_log import LogRequest
+    from orchestrator.app.objects.changes import ChangesRequest, find_changes
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.replay.changes import ChangeFilter
+
     if every_write and diff:
         raise UsageError("--all lists writes without their content: omit it, or omit --diff")
     kinds, _, name = what.partition("/")
@@ -157,6 +151,16 @@ def recover(
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
+    from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
+    from orchestrator.app.objects.recovery_source import RecoveryRequest
+    from orchestrator.app.objects.undo_source import UndoRequest
+    from orchestrator.app.replay.without_backup import HistoryRequest
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest, parse_at
+    from orchestrator.cli.exit import export, run_command, show
+    from orchestrator.core.replay.point import deletion_points
+    from orchestrator.core.replay.undo import parse_range
+
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
     if not (targets or namespaces or labels or undo):

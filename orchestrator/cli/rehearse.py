@@ -7,13 +7,8 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.app.rehearsal.binaries import RehearsalBinaries
-from orchestrator.app.rehearsal.command import RehearseRequest, rehearse_backup
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show
-from orchestrator.formats import DEFAULT_INVENTORY
+from orchestrator.core.option_values import DEFAULT_INVENTORY
 
 commands = typer.Typer()
 
@@ -52,6 +47,12 @@ def rehearse(
 
     Example: orchestrator rehearse backup.db
     """
+    from orchestrator.app.rehearsal.binaries import RehearsalBinaries
+    from orchestrator.app.rehearsal.command import RehearseRequest, rehearse_backup
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     binaries = RehearsalBinaries(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
     request = RehearseRequest(SnapshotRequest.parse(file, identity), binaries, on, report)
     path = inventory or (Path(DEFAULT_INVENTORY) if on else None)

@@ -7,19 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.check_tables import print_check, print_verdict
-from orchestrator.adapters.screen.plan_tables import print_plan
-from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.restore import commands as use_cases
-from orchestrator.app.restore.check import CheckRequest, check_cluster
-from orchestrator.app.restore.planning import PlanRequest
-from orchestrator.app.restore.saved_plan import read_plan
-from orchestrator.app.restore.source import parse_source
-from orchestrator.app.runs.execute import RunOptions
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show, show_around_error
 
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
@@ -48,6 +36,12 @@ def check(
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
+    from orchestrator.adapters.screen.check_tables import print_check, print_verdict
+    from orchestrator.app.restore.check import CheckRequest, check_cluster
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show, show_around_error
+
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
     request = CheckRequest(source, frozenset(override or ()), take_over, compare_data)
@@ -99,6 +93,13 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o my.plan
     """
+    from orchestrator.adapters.screen.plan_tables import print_plan
+    from orchestrator.app.restore import commands as use_cases
+    from orchestrator.app.restore.planning import PlanRequest
+    from orchestrator.app.restore.source import parse_source
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     overrides = frozenset(override or ())
     typed = (
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
@@ -154,6 +155,14 @@ def restore(
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
+    from orchestrator.adapters.screen.result_tables import print_result
+    from orchestrator.app.restore import commands as use_cases
+    from orchestrator.app.restore.planning import PlanRequest
+    from orchestrator.app.restore.source import parse_source
+    from orchestrator.app.runs.execute import RunOptions
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     overrides = frozenset(override or ())
     typed = (
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
@@ -194,6 +203,13 @@ def apply(
 
     Example: orchestrator apply my.plan --confirm prod-1
     """
+    from orchestrator.adapters.screen.result_tables import print_result
+    from orchestrator.app.restore import commands as use_cases
+    from orchestrator.app.restore.saved_plan import read_plan
+    from orchestrator.app.runs.execute import RunOptions
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     saved = read_plan(planfile)
     request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity))
     session = Session(

@@ -6,14 +6,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.restore import join as joining
-from orchestrator.app.runs import execute
-from orchestrator.app.runs.execute import RunOptions
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import complete, options
-from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -41,6 +34,13 @@ def resume(
 
     Example: orchestrator resume -i cluster.yml
     """
+    from orchestrator.adapters.screen.result_tables import print_result
+    from orchestrator.app.runs import execute
+    from orchestrator.app.runs.execute import RunOptions
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
     request = execute.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity))
     session = Session(
@@ -83,6 +83,11 @@ def restart_workers(
 
     Example: orchestrator restart-workers -i cluster.yml
     """
+    from orchestrator.adapters.screen.result_tables import print_result
+    from orchestrator.app.runs import execute
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     session = Session(
         inventory,
         host_timeout=host_timeout,
@@ -122,6 +127,11 @@ def join(
 
     Example: orchestrator join master-2 -i cluster.yml
     """
+    from orchestrator.adapters.screen.result_tables import print_result
+    from orchestrator.app.restore import join as joining
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run, tuple(gone or ()))
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, shows_steps=steps, confirm=confirm

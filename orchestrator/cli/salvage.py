@@ -7,15 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.backup_tables import print_put_back
-from orchestrator.app.backups import salvage as salvaging
-from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.restore import put_back as putting_back
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show
-from orchestrator.core.report.backups import PutBackPlan
 
 commands = typer.Typer()
 
@@ -46,6 +38,12 @@ def salvage(
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
+    from orchestrator.app.backups import salvage as salvaging
+    from orchestrator.app.backups.salvage_request import SalvageRequest
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     backup = SnapshotRequest.parse(snapshot, identity) if snapshot else None
     host, _, directory = (only or "").partition(":")
     request = SalvageRequest(to, backup, host, directory.rstrip("/"), etcd, identity, override == "unhashed")
@@ -74,6 +72,12 @@ def put_back(
 
     Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
     """
+    from orchestrator.adapters.screen.backup_tables import print_put_back
+    from orchestrator.app.restore import put_back as putting_back
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.report.backups import PutBackPlan
+
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm, without=without
     )

@@ -7,18 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.backup_tables import print_schedule_change
-from orchestrator.adapters.screen.layout import print_lines
-from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
-from orchestrator.adapters.stores.age import read_public_keys
-from orchestrator.app.backups import schedules
-from orchestrator.app.session.session import Session
 from orchestrator.cli import options
-from orchestrator.cli.exit import run_command, show
-from orchestrator.core.backups.schedules import ScheduleSettings, parse_unit, timer_period, whole_retention_days
-from orchestrator.core.backups.uploads import validate_upload_command
-from orchestrator.core.inventory.values import validate_host_path
-from orchestrator.core.report.backups import ScheduleChange
 from orchestrator.errors import UsageError
 
 
@@ -65,6 +54,17 @@ def schedule(
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
+    from orchestrator.adapters.screen.backup_tables import print_schedule_change
+    from orchestrator.adapters.screen.layout import print_lines
+    from orchestrator.adapters.screen.reporters import stderr_console
+    from orchestrator.adapters.stores.age import read_public_keys
+    from orchestrator.app.backups import schedules
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.backups.schedules import ScheduleSettings, parse_unit, timer_period, whole_retention_days
+    from orchestrator.core.backups.uploads import validate_upload_command
+    from orchestrator.core.report.backups import ScheduleChange
+
     if folder:
         _check_directory(folder)
     unit = parse_unit(on_failure) if on_failure else ""
@@ -114,6 +114,12 @@ def status(
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
+    from orchestrator.adapters.screen.layout import print_lines
+    from orchestrator.adapters.screen.reporters import stdout_console
+    from orchestrator.app.backups import schedules
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios)
     if not nagios:
         show(run_command(schedules.read_schedule_status, prometheus, session), session, as_json)
@@ -126,6 +132,8 @@ def status(
 
 def _check_directory(directory: str) -> None:
     """Raise UsageError for a path with characters that are special in a systemd unit or in a shell."""
+    from orchestrator.core.inventory.values import validate_host_path
+
     try:
         validate_host_path(directory)
     except ValueError as error:

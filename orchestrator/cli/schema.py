@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.app.schemas import schemas
 from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer()
@@ -15,6 +14,8 @@ commands = typer.Typer()
 
 def schema_names() -> list[str]:
     """Return the names of all schemas, for shell completion."""
+    from orchestrator.app.schemas import schemas
+
     return sorted(schemas())
 
 
@@ -30,6 +31,8 @@ def schema(
 
     Example: orchestrator schema inventory > inventory.schema.json
     """
+    from orchestrator.app.schemas import schemas
+
     builders = schemas()
     if name not in builders:
         raise UsageError(

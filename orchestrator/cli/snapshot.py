@@ -7,13 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.snapshot_tables import print_inspection, print_verification
-from orchestrator.app.objects import inspection
-from orchestrator.app.replay.snapshot import Confirmation
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.cli import objects, options
-from orchestrator.cli.exit import run_command, show
 from orchestrator.cli.groups import CommandGroup
 
 commands = typer.Typer(
@@ -39,6 +33,12 @@ def verify(
 
     Example: orchestrator snapshot verify backup.db
     """
+    from orchestrator.adapters.screen.inspection_tables import print_verification
+    from orchestrator.app.objects import inspection
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     request = SnapshotRequest.parse(file, identity)
     session = Session.for_files(inventory, quiet=quiet)
     show(run_command(inspection.verify, request, session), session, as_json, print_verification)
@@ -65,6 +65,12 @@ def inspect(
 
     Example: orchestrator snapshot inspect backup.db --json
     """
+    from orchestrator.adapters.screen.inspection_tables import print_inspection
+    from orchestrator.app.objects import inspection
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     request = inspection.InspectRequest(SnapshotRequest.parse(file, identity), initial_cluster, token, bump_revision)
     session = Session.for_files(inventory, quiet=quiet)
     show(run_command(inspection.inspect, request, session), session, as_json, print_inspection)
@@ -97,6 +103,12 @@ def replay(
 
     Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db
     """
+    from orchestrator.app.objects import inspection
+    from orchestrator.app.replay.request import Confirmation
+    from orchestrator.app.session.session import Session
+    from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.cli.exit import run_command, show
+
     source = SnapshotRequest.parse(
         base, identity, at, wal, overrides=(override,), confirmation=Confirmation.IF_POSSIBLE, etcd=etcd
     )

@@ -7,15 +7,7 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.adapters.screen.reporters import stdout_console
-from orchestrator.adapters.screen.run_tables import print_runs, print_status
-from orchestrator.app.runs import listing
-from orchestrator.app.runs.reports import report_run
-from orchestrator.app.session.session import Session
 from orchestrator.cli import complete, options
-from orchestrator.cli.exit import run_command, show
-from orchestrator.core.report.run_status import RunStatus
-from orchestrator.core.report.runs import RunList
 
 commands = typer.Typer()
 
@@ -38,6 +30,14 @@ def status(
 
     Example: orchestrator status -i cluster.yml
     """
+    from orchestrator.adapters.screen.reporters import stdout_console
+    from orchestrator.adapters.screen.run_tables import print_status
+    from orchestrator.app.runs import listing
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.report.run_status import RunStatus
+    from orchestrator.core.report.runs import RunList
+
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, workers_later=True)
     if not watch:
         show(run_command(listing.read_status, run, session), session, as_json, print_status)
@@ -68,6 +68,11 @@ def runs(
 
     Example: orchestrator runs -i cluster.yml
     """
+    from orchestrator.adapters.screen.run_tables import print_runs
+    from orchestrator.app.runs import listing
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, workers_later=True)
     show(run_command(listing.list_runs, None, session), session, as_json, print_runs)
 
@@ -88,5 +93,9 @@ def report(
 
     Example: orchestrator report -i cluster.yml
     """
+    from orchestrator.app.runs.reports import report_run
+    from orchestrator.app.session.session import Session
+    from orchestrator.cli.exit import run_command, show
+
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(report_run, run, session), session, as_json)

@@ -7,16 +7,15 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.restore.undo import UndoKind, UndoRequest, undo_run
-from orchestrator.app.runs.execute import RunOptions
-from orchestrator.app.session.session import Session
 from orchestrator.cli import complete, options
-from orchestrator.cli.exit import run_command, show
+
+if TYPE_CHECKING:
+    from orchestrator.app.restore.undo import UndoKind
+
 
 commands = typer.Typer()
 HELP_BY_COMMAND: dict[UndoKind, str] = {
@@ -54,6 +53,12 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         verbose: options.Verbose = 0,
         quiet: options.Quiet = False,
     ) -> None:
+        from orchestrator.adapters.screen.result_tables import print_result
+        from orchestrator.app.restore.undo import UndoRequest, undo_run
+        from orchestrator.app.runs.execute import RunOptions
+        from orchestrator.app.session.session import Session
+        from orchestrator.cli.exit import run_command, show
+
         request = UndoRequest(kind, run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
         session = Session(
             inventory,

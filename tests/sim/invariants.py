@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from orchestrator.core.model.component import Component
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.runs.down import Component
 from tests.sim.actions import ScriptCall
 from tests.sim.history import OLD, RESTORED, MemberHistory
 from tests.sim.hooks import HookLedger

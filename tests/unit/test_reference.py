@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 from orchestrator import errors
-from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.option_values import OVERRIDABLE
 from orchestrator.errors import InterruptedRunError, OrchestratorError
 from tests.unit.source import calls_of
 from tools.docs import markdown

@@ -9,7 +9,7 @@ from rich.padding import Padding
 from rich.rule import Rule
 from rich.text import Text
 
-from orchestrator.adapters.screen.check_tables import print_finding_rows
+from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.layout import (
     MAX_COLUMN_WIDTH,
     print_columns,

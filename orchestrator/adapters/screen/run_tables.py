@@ -1,38 +1,29 @@
-"""Prints the status and the results of runs.
+"""Prints the status of a run, and the list of runs.
 
 The texts come from `core/report`; this module only lays them out.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator
 from itertools import groupby
 
-from rich.console import Console, RenderableType
-from rich.padding import Padding
-from rich.table import Table
+from rich.console import Console
 from rich.text import Text
 
-from orchestrator.adapters.screen.check_tables import print_diagnosis, print_stopped_components
+from orchestrator.adapters.screen.check_tables import print_diagnosis
+from orchestrator.adapters.screen.errors import print_stopped_components
 from orchestrator.adapters.screen.layout import (
     print_columns,
     print_heading,
-    print_labelled,
     print_next_command,
     print_pairs,
     print_rows,
-    print_summary,
     print_text,
 )
-from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.report import plan as render
-from orchestrator.core.report.evidence import evidence_lines, member_rows, resource_rows, stale_lines
 from orchestrator.core.report.findings import group_hosts_by_message
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import RunStatus, event_line, holder_lines
 from orchestrator.core.report.runs import RunList, kept_data_heading, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import RecordsByHost
@@ -45,46 +36,6 @@ _STATE_STYLES = {
     ProgressState.DOUBT: "bold red",
     ProgressState.LEFT: "",
 }
-
-
-def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:
-    """Print the result of a run, or its plan after `--dry-run`."""
-    if isinstance(run, PlanPreview):
-        print_plan(console, run)
-        return
-    if run.evidence and run.plan.restored:
-        print_evidence(console, run.plan.restored, run.evidence)
-    print_summary(console, run)
-
-
-def print_evidence(console: Console, restored: RestoredState, evidence: Evidence) -> None:
-    """Print what the restored cluster contains, by etcd member and by resource, and which objects may be stale.
-
-    ``restored`` is the state that every member should report, and ``evidence`` is what was read from the cluster.
-    """
-    print_heading(console, "What the restored cluster holds")
-    tables = [member_rows(evidence, restored)] if evidence.members else []
-    tables += [resource_rows(evidence)] if evidence.resources else []
-    for rows in tables:
-        console.print(_number_table(rows))
-        console.print()
-    print_labelled(console, evidence_lines(evidence))
-    for kind in StaleKind:
-        for line in stale_lines(evidence, kind):
-            console.print(Text(f"  {line}"), soft_wrap=True)
-    console.print()
-
-
-def _number_table(rows: Iterable[Sequence[str]]) -> RenderableType:
-    """Return a table with a dim header, labels in the first column and right-aligned numbers in the others."""
-    header, *body = rows
-    table = Table.grid(padding=(0, 2, 0, 0))
-    for column in range(len(header)):
-        table.add_column(justify="right" if column else "left", overflow="fold")
-    table.add_row(*header, style="dim")
-    for row in body:
-        table.add_row(*row)
-    return Padding(table, (0, 0, 0, 2))
 
 
 def print_status(console: Console, status: RunStatus | RunList) -> None:

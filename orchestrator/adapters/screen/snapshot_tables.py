@@ -1,52 +1,17 @@
-"""Prints the results of the commands that read snapshots and the WAL."""
+"""Prints the results of the commands that read objects from snapshots and the WAL."""
 
 from __future__ import annotations
 
-import time
-
 from rich.console import Console
-from rich.table import Table
-from rich.text import Text
 
 from orchestrator.adapters.screen.layout import (
-    print_heading,
-    print_labelled,
     print_pairs,
     print_preformatted,
     print_rows,
 )
-from orchestrator.core.backups.inspection import (
-    Inspection,
-    etcd_lines,
-    kubernetes_lines,
-    resource_rows,
-    verification_lines,
-)
 from orchestrator.core.report.action_lines import list_lines
 from orchestrator.core.report.changes import ChangesResult, change_rows
-from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, VerifiedFile, change_lines
-from orchestrator.core.text import printable
-
-
-def print_verification(console: Console, result: VerifiedFile) -> None:
-    """Print whether the snapshot is intact, followed by the kind and location of any damage."""
-    print_labelled(console, verification_lines(result.verification), indent=0)
-
-
-def print_inspection(console: Console, inspection: Inspection) -> None:
-    """Print the snapshot's etcd statistics, followed by the Kubernetes objects that it contains."""
-    print_labelled(console, tuple((name, printable(text)) for name, text in etcd_lines(inspection)), indent=0)
-    lines = kubernetes_lines(inspection, time.time())
-    if not lines:
-        return
-    print_heading(console, "Kubernetes")
-    print_labelled(console, tuple((name, printable(text)) for name, text in lines))
-    print_heading(console, "Objects")
-    table = Table.grid(padding=(0, 2))
-    table.add_column(justify="right")
-    for number, resource, namespaces in resource_rows(inspection.contents):
-        table.add_row(Text(f"  {number:,}"), Text(printable(resource)), Text(printable(namespaces), style="dim"))
-    console.print(table)
+from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, change_lines
 
 
 def print_listing(console: Console, listing: ObjectCounts | ObjectList) -> None:

@@ -16,7 +16,7 @@ from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import locate_snapshot
+from orchestrator.app.sources.fetch import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, LatestScheduled
@@ -25,17 +25,13 @@ from orchestrator.core.backups.salvage import (
     salvage_values,
 )
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtEnd
-from orchestrator.core.replay.salvage_bases import (
-    StoredDatabase,
-    empty_database,
-    is_within,
-)
+from orchestrator.core.replay.salvage_bases import StoredDatabase, empty_database
 from orchestrator.core.replay.salvage_choice import may_have_newer_backup
-from orchestrator.core.replay.sources import SourceKind, WalSource, in_order_of_preference
-from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
+from orchestrator.core.replay.sources import SourceKind, WalSource, in_order_of_preference, is_within
 from orchestrator.errors import OrchestratorError, UsageError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.etcd.wal import WalError

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.replay.wal import MAX_LISTING_BYTES, wal_locations
+from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
 from orchestrator.core.backups.locations import HostLocation, NewestInDirectory
@@ -22,12 +22,8 @@ from orchestrator.core.backups.salvage import (
 )
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
-from orchestrator.core.replay.salvage_bases import (
-    StoredDatabase,
-    is_within,
-    parse_databases,
-)
-from orchestrator.core.replay.sources import SourceKind, WalSource, parse_wal_listing
+from orchestrator.core.replay.salvage_bases import StoredDatabase, parse_databases
+from orchestrator.core.replay.sources import MAX_LISTING_BYTES, SourceKind, WalSource, is_within, parse_wal_listing
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 

@@ -8,10 +8,7 @@ from pathlib import Path
 
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.inventory.values import is_host_path
-from orchestrator.core.replay.salvage_bases import (
-    is_within,
-)
-from orchestrator.core.replay.sources import SourceKind, WalSource
+from orchestrator.core.replay.sources import SourceKind, WalSource, is_within
 from orchestrator.errors import UsageError
 
 

@@ -13,7 +13,8 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.checks import check_replay
 from orchestrator.app.replay.real_etcd import find_real_etcd
-from orchestrator.app.replay.snapshot import Confirmation, ReplayedWal, ReplayRequest, write_replayed
+from orchestrator.app.replay.request import Confirmation, ReplayRequest
+from orchestrator.app.replay.snapshot import ReplayedWal, write_replayed
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.core.model.replay import ReplayFacts

@@ -16,6 +16,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.option_values import OUTPUT_FORMATS
 from orchestrator.core.report.objects import ObjectCounts, ObjectList, unknown_field_comments
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.replay import replay_lines
@@ -23,8 +24,6 @@ from orchestrator.core.text import one_per_line, pluralize, truncate_list
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.store import ObjectStore, StoredObject
-
-OUTPUT_FORMATS = ("yaml", "json", "raw")
 
 
 @dataclass(frozen=True, slots=True)

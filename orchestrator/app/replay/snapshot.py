@@ -7,7 +7,6 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from enum import Enum, auto
 from pathlib import Path
 
 from orchestrator.adapters.replay.files import RequestRecorder, open_scratch, write_snapshot
@@ -16,22 +15,17 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.checks import check_replay
 from orchestrator.app.replay.histories import require_newest_history
 from orchestrator.app.replay.real_etcd import RealEtcd, find_real_etcd
+from orchestrator.app.replay.request import Confirmation, ReplayRequest
 from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
-from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
-from orchestrator.core.replay.point import AtRevision, BeforeDeletion, Point, describe_point
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION, ReplayCheck, ReplayFacts
+from orchestrator.core.replay.point import AtRevision, BeforeDeletion, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import SourceKind
-from orchestrator.core.replay.state import (
-    UNCONFIRMED_TRANSACTION,
-    ReplayPosition,
-    locate,
-    snapshot_buckets,
-    too_new_base_error,
-)
+from orchestrator.core.replay.state import ReplayPosition, locate, snapshot_buckets, too_new_base_error
 from orchestrator.core.replay.stopping import StopRule
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError
@@ -46,30 +40,6 @@ from orchestrator.ports import Reporter
 
 _CONFIRMED_TRANSACTION = 3
 """bbolt's transaction number in a confirmed file. Any small number works; a fixed one makes the file reproducible."""
-
-
-class Confirmation(Enum):
-    """Whether a real etcd confirms the replay by repeating it. Only a confirmed file may restore a whole cluster."""
-
-    SKIP = auto()
-    IF_POSSIBLE = auto()
-    REQUIRED = auto()
-
-
-@dataclass(frozen=True, slots=True)
-class ReplayRequest:
-    """The moment that the operator wants, and where to get the WAL and a real etcd.
-
-    Attributes:
-        wal_directories: Directories on the laptop. Without any, the WAL comes from the masters.
-        etcd: An etcd binary for the confirmation.
-    """
-
-    point: Point
-    wal_directories: tuple[Path, ...] = ()
-    confirmation: Confirmation = Confirmation.SKIP
-    etcd: Path | None = None
-    allow_unhashed: bool = False
 
 
 async def replay_snapshot(

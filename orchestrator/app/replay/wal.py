@@ -12,16 +12,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
+from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
-from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
-from orchestrator.core.replay.sources import Segment, SourceKind, WalSource, parse_wal_listing
+from orchestrator.core.replay.sources import MAX_LISTING_BYTES, Segment, SourceKind, WalSource, parse_wal_listing
 from orchestrator.core.text import hosts_by_cause, join_lines, printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
@@ -31,8 +30,6 @@ from orchestrator.ports import Reporter
 
 _HEAD_BYTES = {".wal": 2 << 20, ".gz": 1 << 20}
 """Enough of a segment for the first renewals of the control plane's Leases."""
-MAX_LISTING_BYTES = 32 << 20
-"""The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,15 +164,3 @@ async def _list_host(cluster: Cluster, host: str, script: Script) -> tuple[list[
         if all(source.end for source in sources if source.kind is SourceKind.LIVE):
             break
     return sources, output
-
-
-def wal_locations(cluster: Cluster, host: str, etcd: EtcdConfig, base_directory: str = "") -> ScriptValues:
-    """Return the input of `observe/wal.sh`: where a master may have copies of the WAL."""
-    return {
-        "data": etcd.data,
-        "member": etcd.member_path,
-        "wal": etcd.wal_dir,
-        "state": cluster.inventory.host(host).paths.state,
-        "cluster": cluster.inventory.cluster,
-        "base_directory": base_directory,
-    }

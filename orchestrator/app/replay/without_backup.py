@@ -20,10 +20,10 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.replay.changes import key_filter
 from orchestrator.core.replay.point import Point, describe_point
 from orchestrator.core.replay.reconstruction import Past, Value, as_bucket, find_moment, values_at_moments
-from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.kubernetes.registry import KeyCounter
 

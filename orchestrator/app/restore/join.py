@@ -24,7 +24,8 @@ from orchestrator.core.checks.join import (
     check_join_past_agent,
     healthy_peers,
 )
-from orchestrator.core.diagnosis.findings import needs_diagnosis, with_remedy
+from orchestrator.core.checks.outage import needs_diagnosis
+from orchestrator.core.diagnosis.findings import with_remedy
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script

@@ -8,9 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
-from orchestrator.adapters.rehearsal.etcd import tool_version
+from orchestrator.adapters.tool_version import tool_version
 from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.diagnosis import add_remedy
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
@@ -22,8 +21,11 @@ from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.checks.bump import bump_amount
+from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -35,7 +37,6 @@ from orchestrator.core.plans.summary import (
     restored_members,
 )
 from orchestrator.core.replay.sources import describe_roll_forward
-from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.errors import RefusedError, UsageError
@@ -84,7 +85,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     (relay, wals), costing, findings = await asyncio.gather(
         discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
-        add_remedy(cluster, preflight.observation, preflight.findings, source.address),
+        _explain_outage(cluster, preflight, source.address),
     )
     if source.salvage_losses:  # those say it more exactly
         findings = tuple(finding for finding in findings if finding.name != "no-quorum")
@@ -99,6 +100,15 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     fields["wal_hint"] = "" if has_used_wal else describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
+
+
+async def _explain_outage(cluster: Cluster, preflight: PreflightResult, snapshot: str) -> tuple[Finding, ...]:
+    if not needs_diagnosis(preflight.findings):
+        return tuple(preflight.findings)
+
+    from orchestrator.app.diagnosis import add_remedy
+
+    return await add_remedy(cluster, preflight.observation, preflight.findings, snapshot)
 
 
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:

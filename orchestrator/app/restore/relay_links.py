@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
-from orchestrator.app.replay.wal import MAX_LISTING_BYTES, wal_locations
+from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.model.call import Script
-from orchestrator.core.replay.sources import WalSource, parse_wal_listing
+from orchestrator.core.replay.sources import MAX_LISTING_BYTES, WalSource, parse_wal_listing
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wire import encode_varint

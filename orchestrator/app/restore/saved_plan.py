@@ -14,7 +14,6 @@ from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
 from orchestrator.core.plans.summary import binding_facts
-from orchestrator.core.report.runbook import runbook_markdown
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.text import printable
 from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external
@@ -96,6 +95,8 @@ def write_plan(plan: Plan, path: Path) -> None:
 
 def write_runbook(plan: Plan, path: Path) -> None:
     """Save a plan as a page of commands to type by hand, in a file that only its owner can read. Raises UsageError."""
+    from orchestrator.core.report.runbook import runbook_markdown
+
     _write_private(path, runbook_markdown(plan, read_templates(), path.name), "runbook")
 
 

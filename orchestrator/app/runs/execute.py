@@ -19,12 +19,12 @@ from orchestrator.adapters.build import build_id
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.history import connect_for_run
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
-from orchestrator.app.runs.reports import write_attempt_report
 from orchestrator.app.runs.resumable import ended_before_replacement, prepare_resume
 from orchestrator.app.runs.served import (
     api_error,
@@ -43,13 +43,14 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.volumes import PLAN_PATH_ENV
 from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.runs.down import Component, still_down
+from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
 from orchestrator.core.text import join_names, parse_rate

@@ -7,8 +7,9 @@ from contextlib import suppress
 
 from orchestrator.app.runs.history import RunState, build_run_state, query_run_facts
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.model.component import Component
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.runs.down import Component, DownComponents, still_down
+from orchestrator.core.runs.down import DownComponents, still_down
 from orchestrator.core.runs.markers import parse_hold, parse_run
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.timeouts import DOWN_QUERY_S

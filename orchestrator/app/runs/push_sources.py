@@ -14,7 +14,6 @@ from pathlib import Path
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.adapters.stores.file_type import is_readable_in_place
-from orchestrator.app.replay.snapshot import repeat_replay
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -159,6 +158,8 @@ class PushSources:
 
     async def _from_replay(self, push: Push, replay: ReplayFacts) -> PushSource:
         """Make the snapshot again from its base and the WAL, only once for all masters."""
+        from orchestrator.app.replay.snapshot import repeat_replay
+
         async with self._lock:
             if self._file is None:
                 location = LocalLocation(str(self.snapshot)) if self.snapshot else parse_location(replay.base)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 from pathlib import Path
 
@@ -16,11 +15,9 @@ from orchestrator.app.runs.history import RunState, newest_run, require_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory
 from orchestrator.app.session.session import Session
-from orchestrator.core.model.plan import Plan
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.pages import HTML_TEMPLATE, MARKDOWN_TEMPLATE, render_rehearsal, render_report
 from orchestrator.core.report.rehearsal import rehearsal_json
-from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_report import RunReport, WrittenReport, make_report, read_report
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.status import is_released
@@ -31,21 +28,6 @@ from orchestrator.formats import NewerFormatError
 REPORT_TEMPLATES = {"report.html": HTML_TEMPLATE, "report.md": MARKDOWN_TEMPLATE}
 """The template of each rendered report, by the name of the file to write."""
 JSON_REPORT_FILE = "report.json"
-
-
-def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | None = None) -> Path | None:
-    """Write the report at the end of an attempt, and return the path of its HTML page.
-
-    This never raises, because a failure to write the report must not affect the outcome of the run. It logs the
-    failure and returns None instead.
-    """
-    directory = local_run_directory(plan.inventory.cluster, plan.run)
-    try:
-        events = tuple(read_journal(directory))
-        return write_report(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
-    except Exception:
-        logging.getLogger(__name__).exception("cannot write the report of run %s", plan.run)
-        return None
 
 
 async def report_run(run: str | None, session: Session) -> WrittenReport:

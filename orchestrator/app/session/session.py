@@ -9,16 +9,18 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from types import TracebackType
+from typing import TYPE_CHECKING
 
-from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter
 from orchestrator.adapters.stores.spool import Spool, private_spool
-from orchestrator.app.session.cluster import Cluster, open_cluster
-from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.core.text import printable
 from orchestrator.errors import NotConfirmedError, Render, render_nothing
-from orchestrator.formats import DEFAULT_INVENTORY
 from orchestrator.ports import Reporter
+
+if TYPE_CHECKING:
+    from orchestrator.app.session.cluster import Cluster
+    from orchestrator.core.inventory.inventory import Inventory
 
 
 @dataclass
@@ -85,6 +87,8 @@ class Session:
     @cached_property
     def inventory(self) -> Inventory:
         """The inventory as it is declared, without the facts from the hosts. Raises UsageError or NotConfirmedError."""
+        from orchestrator.adapters.config.inventory_file import load_inventory
+
         inventory = self.declared or load_inventory(self.inventory_path or Path(DEFAULT_INVENTORY), self.reporter.note)
         inventory = inventory.leave_out(self.without or ()).without_members(self.gone or ())
         refuse_wrong_name(inventory.cluster, self.confirm)
@@ -92,6 +96,8 @@ class Session:
 
     async def cluster(self, needs: Collection[str] | None = None) -> Cluster:
         """Connect, and wait for the hosts that the caller ``needs`` at once: by default, all that are not left out."""
+        from orchestrator.app.session.cluster import open_cluster
+
         if self.connected is None:
             self.connected = await self.cleanup.enter_async_context(
                 open_cluster(

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.directory import list_local_backups
-from orchestrator.adapters.stores.file_type import require_snapshot_file
 from orchestrator.adapters.stores.master import list_master_backups
-from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import master_connection, open_external_storage
 from orchestrator.core.backups.catalog import (
+    BackupPicker,
     StoredBackup,
     lone_snapshot,
     newer_faulty_backups,
@@ -26,39 +25,20 @@ from orchestrator.core.backups.catalog import (
     wal_coverages,
 )
 from orchestrator.core.backups.locations import (
-    LATEST,
     HostLocation,
     LatestScheduled,
     LocalLocation,
     Location,
     NewestInDirectory,
-    parse_location,
 )
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups import BackupList
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
-from orchestrator.errors import NextStep, UsageError, suggest_command
-from orchestrator.etcd.snapshot import SnapshotError, SnapshotFault
+from orchestrator.errors import UsageError, suggest_command
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
-
-BackupPicker = Callable[[Iterable[StoredBackup], str, str, NextStep, float], StoredBackup]
-"""A function that chooses the newest usable backup from a list.
-
-Its arguments are the backups, the cluster's name, the location's name, the command that lists the backups, and the
-current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
-``require_newest_good`` raises an error.
-"""
-
-
-async def list_backups(place: str, session: Session) -> BackupList:
-    location = parse_location(place)
-    cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
-    backups = await list_backups_at(location, cluster)
-    return BackupList(place, backups, await wal_coverages_at(location, cluster, backups))
 
 
 async def list_backups_at(
@@ -113,18 +93,12 @@ async def newest_backup_at(
     return location.child(chosen.file), chosen
 
 
-async def locate_snapshot(
-    requested: Location | NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker = newest_good_backup
+async def choose_newest(
+    requested: NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker
 ) -> Location:
-    """Return the one file that the operator means. A missing local file is refused before any login."""
-    requested = _resolve_local(requested, session)
-    if session.needs_hosts:
-        _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download
     if isinstance(requested, NewestInDirectory):
         return await _newest_in_directory(requested.location, session, pick)
-    if isinstance(requested, LatestScheduled):
-        return _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
-    return requested
+    return _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
 
 
 async def list_good_backups(
@@ -132,7 +106,7 @@ async def list_good_backups(
 ) -> dict[Location, StoredBackup]:
     """Return the cluster's backups among which `latest` or `DIR/` chooses; none if the request means one file."""
     listings: dict[Location, Sequence[StoredBackup]] = {}
-    match _resolve_local(requested, session):
+    match resolve_local(requested, session):
         case LatestScheduled():
             listings.update((await list_scheduled_backups(await session.cluster(needs=()))).items())
         case NewestInDirectory(directory):
@@ -142,32 +116,6 @@ async def list_good_backups(
     good = {place.child(one.file): one for place, backups in listings.items() for one in backups if one.good}
     names = {backup.metadata.cluster for backup in good.values() if backup.metadata}
     return good if len(names) == 1 else {}
-
-
-def _resolve_local(
-    requested: Location | NewestInDirectory | LatestScheduled, session: Session
-) -> Location | NewestInDirectory | LatestScheduled:
-    """Decide what a path on the laptop is: a file, etcd's data directory or a directory of backups."""
-    if isinstance(requested, LatestScheduled) and not session.has_inventory and Path(LATEST).is_file():
-        return LocalLocation(LATEST)
-    location = requested.location if isinstance(requested, NewestInDirectory) else requested
-    if not isinstance(location, LocalLocation):
-        return requested
-    for name in ("member/snap/db", "snap/db"):
-        if os.path.isfile(database := Path(location.path, name)):  # noqa: PTH113 - never raises
-            # kubespray's backup also runs `etcdctl backup` of API version 2, which leaves an empty database.
-            is_leftover = list_local_backups(Path(location.path)) and _has_no_keys(database)
-            return NewestInDirectory(location) if is_leftover else LocalLocation(str(database))
-    if requested is location:
-        require_snapshot_file(Path(location.path))
-    return requested
-
-
-def _has_no_keys(database: Path) -> bool:
-    try:
-        return not open_snapshot(database, allow_unhashed=True).facts.live_keys
-    except SnapshotError as error:
-        return error.fault is SnapshotFault.FOREIGN
 
 
 async def _newest_in_directory(directory: Location, session: Session, pick: BackupPicker) -> Location:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from orchestrator.adapters.stores.directory import BackupDirectory, LocalSnapshot
 from orchestrator.adapters.stores.master import MasterSnapshot
 from orchestrator.adapters.stores.spool import Spool, private_spool
-from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.backups.locations import (
     Destination,
     HostLocation,
@@ -25,6 +24,7 @@ from orchestrator.ports import BackupStore, Remote, StoredSnapshot
 if TYPE_CHECKING:
     from orchestrator.adapters.stores.objects import ObjectStoreFiles
     from orchestrator.adapters.stores.sftp import SftpFiles
+    from orchestrator.app.session.cluster import Cluster
 
 
 @contextlib.asynccontextmanager

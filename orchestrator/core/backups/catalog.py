@@ -9,13 +9,13 @@ This module also chooses the members from which a new backup is taken, and check
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
+from typing import TYPE_CHECKING
 
 from orchestrator.core.backups.wal_archive import WalArchive, WalCoverage
-from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
@@ -23,6 +23,10 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
+
+if TYPE_CHECKING:
+    from orchestrator.core.hosts.host_facts import HostFacts
+
 
 SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
@@ -447,3 +451,12 @@ def recorded_checksums(text: str, name: str) -> frozenset[str]:
     if len(entries) > 1:
         entries = [entry for entry in entries if re.split(r"[/\\]", entry["path"] or "")[-1] == name]
     return frozenset(entry["sum"].lower() for entry in entries)
+
+
+BackupPicker = Callable[[Iterable[StoredBackup], str, str, NextStep, float], StoredBackup]
+"""A function that chooses the newest usable backup from a list.
+
+Its arguments are the backups, the cluster's name, the location's name, the command that lists the backups, and the
+current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
+``require_newest_good`` raises an error.
+"""

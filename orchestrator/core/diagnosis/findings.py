@@ -4,25 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from orchestrator.core.checks.outage import OUTAGE_CHECKS
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import ClusterState, Data, ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.diagnosis.wording import instruction
 from orchestrator.core.model.finding import Finding, warn
 
-_OUTAGE_CHECKS = ("quorum-missing", "split-cluster", "quorum-lost", "new-cluster", "member-down")
-"""The checks that report an outage and leave its remedy to the diagnosis, starting with the most general."""
-
-
-def needs_diagnosis(findings: Sequence[Finding]) -> bool:
-    return any(finding.name in _OUTAGE_CHECKS for finding in findings)
-
 
 def with_remedy(findings: Sequence[Finding], diagnosis: Diagnosis) -> tuple[Finding, ...]:
     """Give the verdict to the most general finding of an outage."""
     state = diagnosis.state
     verdict = diagnosis.verdict
-    first = next((finding for name in _OUTAGE_CHECKS for finding in findings if finding.name == name), None)
+    first = next((finding for name in OUTAGE_CHECKS for finding in findings if finding.name == name), None)
     sentences = [diagnosis.summary]
     if not (verdict.step is Remedy.RESTORE and state.named):  # that is what the operator is doing
         sentences.append(instruction(state, verdict))

@@ -7,43 +7,6 @@ from enum import StrEnum
 
 from orchestrator.frozen import Frozen
 
-OVERRIDABLE = (
-    "alarm-auth",
-    "api-server",
-    "certificate-expiry",
-    "certificate-unread",
-    "client-ca",
-    "clock",
-    "corrupt-alarm",
-    "data-unused",
-    "encryption-differs",
-    "encryption-key",
-    "etcd-servers",
-    "join-refused",
-    "join-votes",
-    "kubeadm-config",
-    "kubeadm-preflight",
-    "kubelet-down",
-    "member-healthy",
-    "member-refuses",
-    "missing-file",
-    "missing-image",
-    "newer-version",
-    "old-quorum",
-    "other-cluster",
-    "quorum-healthy",
-    "quota",
-    "runtime-down",
-    "service-account-keys",
-    "static-pod-port",
-    "static-pod-twice",
-    "superseded",
-    "unhashed",
-    "unknown-api-server",
-    "volumes-hook",
-)
-"""The check names that `--override` accepts. Any other name is rejected before this tool connects to a host."""
-
 
 class Severity(StrEnum):
     """How serious a finding is. Only BLOCK prevents a plan."""

@@ -4,6 +4,12 @@ from __future__ import annotations
 
 from orchestrator.frozen import Frozen
 
+UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
+"""bbolt's transaction number in a replayed file that no real etcd has confirmed.
+
+etcd and etcdutl ignore the number, and change it when they open the file. So the mark never reaches a cluster.
+"""
+
 
 class ReplayCheck(Frozen):
     """One check of a replay. A check that fails refuses the replay, so it has either passed or could not run."""

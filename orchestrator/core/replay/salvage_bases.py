@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import posixpath
-import re
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass
 from itertools import takewhile
@@ -56,11 +55,6 @@ def parse_databases(host: str, text: str) -> list[StoredDatabase]:
     fields = (line.partition(" ") for line in lines)
     databases = [StoredDatabase(host, path, to_int(written_s)) for written_s, _, path in fields if is_host_path(path)]
     return databases[:_MAX_DATABASES]
-
-
-def is_within(path: str, directory: str) -> bool:
-    """Return whether a database or WAL belongs to this file, `member` directory or data directory."""
-    return bool(re.fullmatch(re.escape(directory) + r"(/db|(/member)?(/snap/db|/wal))?", path))
 
 
 def founding_entries(first_segment: memoryview) -> Sequence[RaftEntry]:

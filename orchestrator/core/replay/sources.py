@@ -28,6 +28,8 @@ _MAX_DIRECTORIES, _MAX_SEGMENTS = 100, 100_000
 _SEGMENT_FILE = re.compile(r"(.*\.wal)(?:\.gz)?(?:\.age)?")
 _ARCHIVE_SERIES = re.compile(r"([0-9]{6}-[0-9]{8}t[0-9]{6}z)-[0-9a-f]{16}$")
 _KEPT_BY_RUN = re.compile(r"\.kr-([0-9a-z-]+)(?:/|$)")
+MAX_LISTING_BYTES = 32 << 20
+"""The end of each WAL takes up to 2.7 MiB in a listing, if it does not compress."""
 
 
 class SourceKind(IntEnum):
@@ -161,3 +163,8 @@ def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource],
         until = format_utc(source.written_s)
         return amount and f"`--at end` would save {amount}, until {until}, from the WAL in {source}"
     return ""
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Return whether a database or WAL belongs to this file, `member` directory or data directory."""
+    return bool(re.fullmatch(re.escape(directory) + r"(/db|(/member)?(/snap/db|/wal))?", path))

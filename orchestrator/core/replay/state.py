@@ -21,12 +21,6 @@ from orchestrator.etcd.requests import AlarmChange, Compaction, LeaseGrant, Leas
 from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.kubernetes.registry import parse_key
 
-UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
-"""bbolt's transaction number in a replayed file that no real etcd has confirmed.
-
-etcd and etcdutl ignore the number, and change it when they open the file. So the mark never reaches a cluster.
-"""
-
 
 @dataclass(frozen=True, slots=True)
 class ReplayPosition:

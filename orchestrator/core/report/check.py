@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Literal
+
+from pydantic import Field
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.report.cluster_state import state_json
-from orchestrator.core.report.documents import CheckDocument
+from orchestrator.core.report.cluster_state import StateEntry, state_json
 from orchestrator.core.report.findings import findings_footer
 from orchestrator.core.report.output import Suggesting
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError
+from orchestrator.frozen import Document
 
 _IN_TABLE = ("quorum-healthy", "quorum-lost", "member-down", "client-port", "new-cluster", "split-cluster")
 _OF_CERTIFICATES = ("certificate-expiry", "kubelet-down")
@@ -67,3 +70,22 @@ class CheckResult(Suggesting):
             next=self.render(diagnosis.next_step) if diagnosis.next_step else "",
             choices={condition: self.render(step) for condition, step in diagnosis.choices},
         )
+
+
+class CheckDocument(Document):
+    """The findings of the `check` command.
+
+    Attributes:
+        ok: Whether the findings are free of blockers.
+        hosts: The hosts that were checked.
+        diagnosis: The verdict in words.
+    """
+
+    kind: Literal["check"] = "check"
+    ok: bool
+    hosts: tuple[str, ...]
+    findings: tuple[Finding, ...]
+    diagnosis: str = ""
+    next: str = Field("", description="The least destructive command that follows from the diagnosis.")
+    choices: dict[str, str] = Field(default_factory=dict, description="Further commands, by their condition.")
+    state: StateEntry | None = None

@@ -2,28 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, Literal
+from typing import Any, Literal
 
 from pydantic import Field
 
 from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.report.cluster_state import StateEntry
-from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import ProgressState
-from orchestrator.errors import OrchestratorError
 from orchestrator.frozen import Document, Frozen, HashNumber
-
-StillDown = Annotated[
-    dict[str, tuple[Component, ...]], Field(description="The components that a run has left stopped, by host.")
-]
-"""The type of the field ``down``, which several documents share."""
 
 
 class ExpectedState(Frozen):
@@ -116,25 +107,6 @@ class ResultDocument(Document):
     hosts_file_kept: tuple[str, ...]
     report: str
     down: StillDown = Field(default_factory=dict)
-
-
-class CheckDocument(Document):
-    """The findings of the `check` command.
-
-    Attributes:
-        ok: Whether the findings are free of blockers.
-        hosts: The hosts that were checked.
-        diagnosis: The verdict in words.
-    """
-
-    kind: Literal["check"] = "check"
-    ok: bool
-    hosts: tuple[str, ...]
-    findings: tuple[Finding, ...]
-    diagnosis: str = ""
-    next: str = Field("", description="The least destructive command that follows from the diagnosis.")
-    choices: dict[str, str] = Field(default_factory=dict, description="Further commands, by their condition.")
-    state: StateEntry | None = None
 
 
 class SuggestedCommand(Frozen):
@@ -255,38 +227,3 @@ class InitDocument(Document):
     left_out: tuple[str, ...] = ()
     distribution_guessed: bool = False
     volumes: str = "none"
-
-
-class ErrorDocument(Document):
-    """A failure and its exit code.
-
-    Attributes:
-        error: The error message.
-        details: The path of a file with more information. It may be empty.
-        next: The command to run next. It may be empty.
-    """
-
-    kind: Literal["error"] = "error"
-    error: str
-    details: str
-    next: str
-    log: str = Field("", description="The path of the command's debug log.")
-    exit_code: int
-    down: StillDown = Field(default_factory=dict)
-
-
-def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
-    """Convert the stopped components of each host to the value of the key `down` in JSON documents."""
-    return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
-
-
-def error_json(error: OrchestratorError, next_command: str = "", log: str = "") -> ErrorDocument:
-    """Build the document for a failure. ``log`` is the path of the debug log."""
-    return ErrorDocument(
-        error=error.message,
-        details=error.details,
-        next=next_command,
-        log=log,
-        exit_code=error.exit_code,
-        down=down_json(error.down),
-    )

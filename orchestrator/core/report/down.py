@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from orchestrator.core.model.component import Component
 from orchestrator.core.report.findings import group_hosts_by_message
-from orchestrator.core.runs.down import Component
 from orchestrator.core.text import join_names
 
 DOWN_LABEL = "still down"

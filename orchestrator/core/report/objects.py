@@ -8,14 +8,11 @@ from dataclasses import dataclass
 from difflib import unified_diff
 from typing import Literal
 
-from orchestrator.core.backups.inspection import verification_json
 from orchestrator.core.model.cost import ChangeKind, ResourceCost
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import CHANGE_MARKS
 from orchestrator.core.report.output import Result
 from orchestrator.core.text import printable, strip_controls
-from orchestrator.errors import OrchestratorError, RefusedError
-from orchestrator.etcd.verify import Verification
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import ObjectKey
@@ -189,17 +186,3 @@ class SnapshotDiff(Result):
 
     def document(self) -> DiffDocument:
         return changes_json(self.rows, self.changed)
-
-
-@dataclass(frozen=True)
-class VerifiedFile(Result):
-    name: str
-    verification: Verification
-
-    @property
-    def error(self) -> OrchestratorError | None:
-        advice = "take another backup, or copy this one again from where it was saved"
-        return None if self.verification.is_whole else RefusedError(f"{self.name} is damaged or incomplete: {advice}")
-
-    def document(self) -> Document:
-        return verification_json(self.verification)

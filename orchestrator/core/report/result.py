@@ -13,11 +13,9 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
 from orchestrator.core.report.api_check import api_check_lines
-from orchestrator.core.report.documents import (
-    ResultDocument,
-    down_json,
-)
+from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
+from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.report.plan import (
     describe_masters,

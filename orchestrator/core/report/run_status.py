@@ -9,12 +9,8 @@ from typing import Any
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
-from orchestrator.core.report.documents import (
-    PhaseStatus,
-    StatusDocument,
-    SuggestedCommand,
-    down_json,
-)
+from orchestrator.core.report.documents import PhaseStatus, StatusDocument, SuggestedCommand
+from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan import phase_heading
 from orchestrator.core.runs.down import DownComponents

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.report.documents import RunEntry, RunsDocument, down_json
+from orchestrator.core.report.documents import RunEntry, RunsDocument
+from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan import describe_old_data
 from orchestrator.core.runs.down import DownComponents

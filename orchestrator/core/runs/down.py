@@ -3,26 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from enum import StrEnum
 
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.component import Component
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
 from orchestrator.core.runs.late import late_marker
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.progress import PriorResult, judge_past
-
-
-class Component(StrEnum):
-    """A part of a host's control plane that is out of service because of a run."""
-
-    ETCD = "etcd"
-    API_SERVER = "api-server"
-    CONTROLLERS = "controllers"
-    HOLD = "hold"  # systemd drop-ins block the services: they may still be running, but would not start again
-    UNKNOWN = "unknown"  # the host is unreachable, and the run has started to stop other hosts
-
 
 DownComponents = Mapping[str, tuple[Component, ...]]
 """The components that are down, by host. A host that is in service is not listed."""

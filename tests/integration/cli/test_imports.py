@@ -1,4 +1,4 @@
-"""Help loads almost nothing, and work on local files needs no SSH.
+"""Help and completion load almost nothing, and a command loads only what it needs.
 
 The tests look at modules, because startup time depends on the machine.
 """
@@ -6,6 +6,7 @@ The tests look at modules, because startup time depends on the machine.
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 HEAVY = {"asyncio", "asyncssh", "jinja2", "pydantic", "rich", "tenacity", "yaml"}
+SNAPSHOT = str(Path(__file__).parents[2] / "fuzz/corpus/kubernetes.db")
 _RUN = """
 import sys
 sys.argv = ["orchestrator", *{arguments}]
@@ -40,15 +42,57 @@ def modules_of(*arguments: str, **environment: str) -> set[str]:
     return set(modules)
 
 
-@pytest.mark.parametrize("arguments", [("--help",), ("--version",)])
+def ours(modules: set[str], *prefixes: str) -> set[str]:
+    """Return our own modules that start with one of the prefixes, without the package's name."""
+    names = {name.removeprefix("orchestrator.") for name in modules if name.startswith("orchestrator.")}
+    return {name for name in names if name.startswith(prefixes)}
+
+
+def test_no_command_loads_its_use_case_before_it_runs() -> None:
+    program = "import sys; from orchestrator.cli.main import load_all_commands as load; load(); print(*sys.modules)"
+    modules = set(subprocess.check_output([sys.executable, "-c", program], text=True).split())
+    assert "orchestrator.cli.restore" in modules
+    assert not modules & HEAVY
+    assert not ours(modules, "app", "adapters", "engine", "distros", "etcd", "kubernetes")
+
+
+@pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("restore", "--help")])
 def test_help_and_version_load_nothing_heavy(arguments: tuple[str, ...]) -> None:
     assert modules_of(*arguments).isdisjoint(HEAVY)
 
 
-@pytest.mark.parametrize("line", ["orchestrator ", "orchestrator sta"])
-def test_completion_of_a_command_loads_nothing_heavy(line: str) -> None:
+@pytest.mark.parametrize(
+    "line", ["orchestrator ", "orchestrator restore --", "orchestrator backup schedule --every 6h --"]
+)
+def test_completion_loads_nothing_heavy(line: str) -> None:
     completing = {"_ORCHESTRATOR_COMPLETE": "complete_bash", "COMP_WORDS": line, "COMP_CWORD": str(line.count(" "))}
     assert modules_of(**completing).isdisjoint(HEAVY)
+
+
+def test_verifying_a_local_file_loads_nothing_about_hosts() -> None:
+    modules = modules_of("snapshot", "verify", SNAPSHOT)
+    assert "orchestrator.etcd.verify" in modules
+    assert not modules & {"asyncssh", "cryptography", "google.protobuf", "jinja2", "yaml"}
+    assert not ours(modules, "distros", "core.hosts", "core.model.plan", "core.objects", "core.plans", "app.runs")
+
+
+def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: Path) -> None:
+    inventory = tmp_path / "cluster.yml"
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        inventory.write_text(_INVENTORY.format(port=refusing.getsockname()[1]))
+        modules = modules_of("restore", "-i", str(inventory), "--snapshot", SNAPSHOT)
+    assert {"asyncssh", "orchestrator.engine.coordinator", "orchestrator.core.proof.judges"} <= modules
+    assert not modules & {"jinja2", "nacl"}
+    assert not ours(modules, "core.diagnosis", "app.objects", "core.objects", "core.rehearsal", "app.runs.reports")
+    # These parse the options, and let the plan say what `--at end` would save.
+    assert ours(modules, "app.backups.", "app.replay.", "core.replay.") == {
+        "app.backups.salvage_request",
+        "app.replay.locations",
+        "app.replay.request",
+        "core.replay.point",
+        "core.replay.sources",
+    }
 
 
 def test_fleet_verifies_local_backups_without_loading_ssh(tmp_path: Path) -> None:

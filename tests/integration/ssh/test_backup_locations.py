@@ -29,7 +29,8 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import list_backups_at, locate_snapshot
+from orchestrator.app.sources.catalog import list_backups_at
+from orchestrator.app.sources.fetch import locate_snapshot
 from orchestrator.app.sources.locations import open_backup_store, open_location
 from orchestrator.core.backups.catalog import (
     BackupMetadata,

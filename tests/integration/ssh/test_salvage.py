@@ -19,7 +19,7 @@ from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
-from orchestrator.core.replay.state import UNCONFIRMED_TRANSACTION
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_retry
 from orchestrator.etcd.wal import read_wal_end

@@ -10,7 +10,7 @@ import pytest
 
 from orchestrator.adapters.replay.files import write_snapshot
 from orchestrator.adapters.stores.age import encrypt_bytes, read_recipients
-from orchestrator.app import snapshots
+from orchestrator.app.sources import fetch
 from orchestrator.cli.main import main
 from orchestrator.errors import RefusedError
 from tests.integration.ssh.sshd import login_name
@@ -80,7 +80,7 @@ def test_every_command_gets_the_snapshot(form, tmp_path, monkeypatch, capsys):
     def stop_before_the_command_reads(snapshot):
         raise RefusedError(f"got it: {snapshot.path.read_bytes() == SNAPSHOT}")
 
-    monkeypatch.setattr(snapshots, "errors_with_original_name", stop_before_the_command_reads)
+    monkeypatch.setattr(fetch, "errors_with_original_name", stop_before_the_command_reads)
     for command in COMMANDS:
         run(f"{command.format(form.format(tmp_path))} -i prod-1.yml --identity key", monkeypatch)
         printed = capsys.readouterr().err

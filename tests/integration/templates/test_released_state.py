@@ -6,8 +6,9 @@ import pytest
 
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_claim
+from orchestrator.core.model.component import Component
 from orchestrator.core.model.plan import parse_plan
-from orchestrator.core.runs.down import Component, still_down
+from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.markers import parse_action_records
 from tests.support.releases import RELEASES, written_by
 

@@ -42,9 +42,7 @@ from orchestrator.core.report.backups import (
     ScheduleStatus,
 )
 from orchestrator.core.report.changes import changes_document
-from orchestrator.core.report.documents import (
-    error_json,
-)
+from orchestrator.core.report.error import error_json
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.init_result import InitResult
 from orchestrator.core.report.objects import changes_json, counts_json, objects_json

@@ -10,7 +10,7 @@ import pytest
 from rich.console import Console
 from rich.file_proxy import FileProxy
 
-from orchestrator.adapters.screen.check_tables import print_error
+from orchestrator.adapters.screen.errors import print_error
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plain import PlainReporter
 from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr_console

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from orchestrator.adapters.screen.run_tables import print_result
+from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.runs.served import api_error
 from orchestrator.core.model.cost import Cost, ResourceCount
 from orchestrator.core.model.plan import Plan, PlanKind

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.adapters.screen.run_tables import print_result
+from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.runs.served import old_pods_error
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from orchestrator.adapters.screen.run_tables import print_evidence
+from orchestrator.adapters.screen.result_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.model.proof import restored_state
 from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.adapters.screen.check_tables import print_check, print_finding_rows
+from orchestrator.adapters.screen.check_tables import print_check
+from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from orchestrator.adapters.screen.run_tables import print_result, print_status
+from orchestrator.adapters.screen.result_tables import print_result
+from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionState

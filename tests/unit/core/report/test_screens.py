@@ -12,7 +12,8 @@ from rich.console import Console
 from orchestrator.adapters.screen.check_tables import print_check, print_verdict
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
-from orchestrator.adapters.screen.run_tables import print_result, print_status
+from orchestrator.adapters.screen.result_tables import print_result
+from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.run_status import RunStatus

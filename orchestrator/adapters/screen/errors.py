@@ -1,0 +1,36 @@
+"""Prints the error of a failed command."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from rich.console import Console
+from rich.text import Text
+
+from orchestrator.adapters.screen.layout import print_next_command, print_preformatted, print_text
+from orchestrator.core.report.down import DOWN_LABEL, down_lines
+from orchestrator.core.text import strip_controls
+from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError, UsageError
+
+
+def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]) -> None:
+    """Print the components that a restore has stopped and not yet restarted. ``down`` lists them by host."""
+    for line in down_lines(down):
+        print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
+
+
+def print_error(console: Console, error: OrchestratorError, next_command: str = "", log: str = "") -> None:
+    print_error_text(console, error, log)
+    if next_command or not isinstance(error, UsageError | NotConfirmedError | InterruptedRunError):
+        print_next_command(console, next_command)
+
+
+def print_error_text(console: Console, error: OrchestratorError, log: str = "") -> None:
+    first_line, *other_lines = strip_controls(error.message).splitlines() or [""]
+    print_text(console, first_line, "error: ", "bold red")
+    print_preformatted(console, other_lines)
+    print_stopped_components(console, error.down or {})
+    if error.details:
+        console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)
+    if log:
+        console.print(Text(f"log: {log}", style="dim"), soft_wrap=True)

@@ -1,0 +1,62 @@
+"""Find a backup from which the WAL leads to the point of `--at`, and replay it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.app.replay.histories import find_latest_time
+from orchestrator.app.replay.kinds import resolve_point
+from orchestrator.app.replay.request import ReplayRequest
+from orchestrator.app.replay.snapshot import replay_snapshot
+from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.session.encryption_keys import KeySource
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources.fetch import load_stored, locate_snapshot
+from orchestrator.core.backups.locations import LatestScheduled, LocalLocation, Location, NewestInDirectory
+from orchestrator.core.replay.bases import BaseChoice
+from orchestrator.core.replay.point import AtRevision, BeforeDeletion
+from orchestrator.core.replay.timeline import OutOfReachError
+from orchestrator.errors import RefusedError
+
+
+async def roll_forward(
+    requested: Location | NewestInDirectory | LatestScheduled,
+    typed: str,
+    identity: Path | None,
+    replay: ReplayRequest,
+    keys: KeySource | None,
+    session: Session,
+) -> ReadableSnapshot:
+    """Replay the WAL onto the named file or, among several backups, onto the newest that is older than the point."""
+    keys = keys or KeySource(session, None)
+    choice = BaseChoice(replay.point)
+    is_first = True
+    while True:
+        location = await locate_snapshot(requested, session, choice.pick)
+        base = await load_stored(location, identity, session)
+        cluster = await session.cluster() if session.needs_hosts or not replay.wal_directories else session.connected
+        wal = await open_wal(replay.wal_directories, identity, session.reporter, cluster, base.address)
+        if isinstance(replay.point, BeforeDeletion):  # encryption at rest hides when a deletion began
+            known = await keys.fetch()
+            wal = replace(wal, decrypt=known.try_decrypt)
+            replay = replace(replay, point=resolve_point(replay.point, base.path, known))
+        spool = session.new_spool()
+        try:
+            return await replay_snapshot(base, replay, wal, spool, is_named=choice.chosen is None)
+        except RefusedError as error:
+            # The error suggests another `--at`, for which `latest` could select a different backup. So name the file.
+            if error.next_step and not isinstance(requested, LocalLocation):
+                error.next_step = replace(error.next_step, replaced_value=(typed, base.address))
+            choice.rule_out_chosen()
+            if not (isinstance(error, OutOfReachError) and choice.has_candidate):
+                raise
+            if is_first and isinstance(replay.point, AtRevision | BeforeDeletion):  # cheaper than trying each backup
+                choice.narrow(await find_latest_time(replay.point, wal, spool))
+                if not choice.has_candidate:
+                    raise
+        session.reporter.note(f"{base.address} does not lead to the point: trying an older backup")
+        is_first = False
+        if base.spool:
+            base.path.unlink()

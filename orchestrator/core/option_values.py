@@ -1,0 +1,45 @@
+"""The choices and defaults of options. Help and completion read this module, so it imports nothing."""
+
+OVERRIDABLE = (
+    "alarm-auth",
+    "api-server",
+    "certificate-expiry",
+    "certificate-unread",
+    "client-ca",
+    "clock",
+    "corrupt-alarm",
+    "data-unused",
+    "encryption-differs",
+    "encryption-key",
+    "etcd-servers",
+    "join-refused",
+    "join-votes",
+    "kubeadm-config",
+    "kubeadm-preflight",
+    "kubelet-down",
+    "member-healthy",
+    "member-refuses",
+    "missing-file",
+    "missing-image",
+    "newer-version",
+    "old-quorum",
+    "other-cluster",
+    "quorum-healthy",
+    "quota",
+    "runtime-down",
+    "service-account-keys",
+    "static-pod-port",
+    "static-pod-twice",
+    "superseded",
+    "unhashed",
+    "unknown-api-server",
+    "volumes-hook",
+)
+"""The check names that `--override` accepts. Any other name is rejected before this tool connects to a host."""
+
+
+DEFAULT_INVENTORY = "orchestrator.yml"
+"""The inventory file that is used if neither `-i` nor the environment names one."""
+
+OUTPUT_FORMATS = ("yaml", "json", "raw")
+"""The forms in which `snapshot get` prints objects."""

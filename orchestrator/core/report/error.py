@@ -1,0 +1,47 @@
+"""A failure as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Literal
+
+from pydantic import Field
+
+from orchestrator.core.model.component import Component, StillDown
+from orchestrator.errors import OrchestratorError
+from orchestrator.frozen import Document
+
+
+class ErrorDocument(Document):
+    """A failure and its exit code.
+
+    Attributes:
+        error: The error message.
+        details: The path of a file with more information. It may be empty.
+        next: The command to run next. It may be empty.
+    """
+
+    kind: Literal["error"] = "error"
+    error: str
+    details: str
+    next: str
+    log: str = Field("", description="The path of the command's debug log.")
+    exit_code: int
+    down: StillDown = Field(default_factory=dict)
+
+
+def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
+    """Convert the stopped components of each host to the value of the key `down` in JSON documents."""
+    return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
+
+
+def error_json(error: OrchestratorError, next_command: str = "", log: str = "") -> ErrorDocument:
+    """Build the document for a failure. ``log`` is the path of the debug log."""
+    return ErrorDocument(
+        error=error.message,
+        details=error.details,
+        next=next_command,
+        log=log,
+        exit_code=error.exit_code,
+        down=down_json(error.down),
+    )
