@@ -144,6 +144,11 @@ class Sshd:
             time.sleep(0.01)
         self.process.terminate()
         self.process.wait(10)
+        # A child that was forked at the last moment still listens, and would pass for the next server.
+        with contextlib.suppress(ConnectionError):
+            for _ in range(100):
+                socket.create_connection((self.address, self.port), timeout=5).close()
+                time.sleep(0.05)
 
     def freeze(self) -> None:
         """Suspend every session's sshd. To the client, this looks like a network that drops all packets."""
