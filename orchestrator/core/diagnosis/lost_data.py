@@ -17,6 +17,7 @@ from orchestrator.core.text import format_duration, pluralize
 
 NEW_CLUSTER_S = 3 * 86400
 """How long a cluster counts as new: a weekend. After that, the operator is taken to have meant it."""
+_EARLY_REVISION = 100
 _LATE_REVISION = 1000
 _LATE_S = 3600
 """An installation creates kube-system within its first few dozen revisions, and soon after etcd has started."""
@@ -56,7 +57,10 @@ def find_data_loss(
         return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, "lsblk -f")), []
 
     backups = _backups_before(clues, sources, live)
-    copies = [source for source in sources if source.kind is SourceKind.COPY and source.is_ours and is_new_member]
+    # Without a UID, a plain copy of the live data looks like earlier data.
+    has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
+    copies = [source for source in sources if source.kind is SourceKind.COPY and source.is_ours]
+    copies = copies if has_started_empty else []
     if copies or (backups and all(backup.written_s < started_s for backup in backups)):
         what = f"{age}, because etcd has started empty"
         remedy = "restore the earlier data, unless this was intended"

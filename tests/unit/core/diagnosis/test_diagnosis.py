@@ -366,3 +366,10 @@ def test_members_that_run_without_a_quorum_keep_their_data():
 def test_damaged_members_do_not_join_a_cluster_that_has_just_started():
     facts = masters() | new_cluster()
     assert diagnosis(facts, symptoms=logged("damaged-wal"))[0].startswith("The masters are not one cluster")
+
+
+@pytest.mark.parametrize(("revision", "is_gone"), [(1, True), (500, False)])
+def test_etcd_without_kube_system_has_lost_its_data_only_if_it_is_empty(revision, is_gone):
+    facts = {"master-1": with_live(masters(1, quorum=True)["master-1"], lacks_kube_system=True, revision=revision)}
+    earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/root/member", NOW_S - 300, True),))
+    assert diagnosis(facts, earlier={"master-1": earlier})[0].startswith("The data is gone") == is_gone
