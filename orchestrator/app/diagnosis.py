@@ -46,12 +46,12 @@ def first_clues(cluster: Cluster, observation: Observation, snapshot: str = "") 
     )
 
 
-async def investigate(cluster: Cluster, clues: Clues) -> Clues:
+async def investigate(cluster: Cluster, clues: Clues, *, tests_api: bool = True) -> Clues:
     """Test what works. Then read the logs of what does not, and look for data if that may be needed."""
     if clues.open_run:  # a run stops services on purpose
         return clues
     vitals, symptoms, earlier = await asyncio.gather(
-        _ask(cluster, inquiry.vitals_queries(clues), read_vitals),
+        _ask(cluster, inquiry.vitals_queries(clues, tests_api=tests_api), read_vitals),
         _ask(cluster, inquiry.member_queries(clues), read_symptoms),
         _ask(cluster, inquiry.earlier_data_queries(clues), read_earlier_data),
     )
@@ -72,7 +72,9 @@ async def add_remedy(
     cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str = ""
 ) -> tuple[Finding, ...]:
     """Let a plan's findings about an outage say what `check` would."""
-    return with_remedy(findings, diagnose(await investigate(cluster, first_clues(cluster, observation, snapshot))))
+    # An API server without its etcd takes seconds to say so, which would lengthen the outage.
+    clues = await investigate(cluster, first_clues(cluster, observation, snapshot), tests_api=False)
+    return with_remedy(findings, diagnose(clues))
 
 
 async def _ask(

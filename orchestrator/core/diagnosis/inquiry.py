@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.links import peers_of
+from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.roster import read_roster
 from orchestrator.core.diagnosis.services import COMPONENTS
@@ -18,13 +18,15 @@ from orchestrator.core.model.call import Script
 ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 
 
-def vitals_queries(clues: Clues) -> dict[str, Script]:
+def vitals_queries(clues: Clues, *, tests_api: bool) -> dict[str, Script]:
     roster = read_roster(clues)
     is_degraded = 0 < len(roster.serving(clues)) < len(roster.keys)
     return {
-        host.name: vitals_query(host, facts, peers_of(host.name, clues, roster), finds_etcdctl=is_degraded)
+        host.name: vitals_query(
+            host, facts, peers_of(host.name, clues, roster), finds_etcdctl=is_degraded, tests_api=tests_api
+        )
         for host in clues.inventory.hosts_to_stop
-        if (facts := clues.facts.get(host.name))
+        if (facts := clues.facts.get(host.name)) and (tests_api or listens(clues, host.name))
     }
 
 

@@ -61,9 +61,11 @@ class Vitals:
     etcdctl: str = ""
 
 
-def vitals_query(host: Host, facts: HostFacts, peers: Sequence[Peer], *, finds_etcdctl: bool = False) -> Script:
+def vitals_query(
+    host: Host, facts: HostFacts, peers: Sequence[Peer], *, finds_etcdctl: bool = False, tests_api: bool = True
+) -> Script:
     values: dict[str, str | tuple[str, ...]] = {
-        "port": str(facts.api.port),
+        "port": str(facts.api.port) if tests_api else "",
         "addresses": api_addresses(host, facts),
         "kubeconfig": find_kubeconfig(host, facts) or host.paths.kubeconfig,
         "kubelet_kubeconfig": KUBELET_KUBECONFIG,

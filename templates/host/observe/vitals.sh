@@ -1,7 +1,8 @@
 # Tests what a control plane host reaches: its peers, its API server, the address in its kubeconfigs, and the leases of
 # the controllers. Leaves nothing on the host.
-# values: port kubeconfig kubelet_kubeconfig [peers] [prefix] [member] addresses...
+# values: [port] kubeconfig kubelet_kubeconfig [peers] [prefix] [member] addresses...
 # values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_ca] [peer_cert] [peer_key]
+#   port     the API server's port, if it is to be tested
 #   peers    lines of `URL ADDRESS [expected]`; an expected peer is known to listen
 #   prefix   the prefix of the API server's keys, if the member serves
 #   member   etcd's directory, if an etcdctl is to be found
@@ -59,6 +60,7 @@ try_endpoint() ( # KUBECONFIG: prints `yes` or `no`, the address of its only clu
     esac
 )
 api_facts() { # ADDRESS...
+    [ -n "$port" ] || return 0
     { command -v curl || command -v openssl; } >/dev/null || return 0
     find_api "$port" "$@"
     if needs_login; then

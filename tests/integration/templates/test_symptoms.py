@@ -149,8 +149,8 @@ def test_log_from_before_a_repair_is_ignored(host, is_repaired):
     assert symptoms.existing_files == (str(policy),)
 
 
-def vitals(host, facts, peers=()):
-    query = vitals_query(MASTER, builders.altered(facts, address="127.0.0.1"), peers)
+def vitals(host, facts, peers=(), **options):
+    query = vitals_query(MASTER, builders.altered(facts, address="127.0.0.1"), peers, **options)
     paths = {"kubeconfig": str(host.root / "admin.conf"), "kubelet_kubeconfig": str(host.root / "kubelet.conf")}
     return read_vitals(ask(host, query.model_copy(update={"values": {**query.values, **paths}})))
 
@@ -163,6 +163,7 @@ def test_api_server_and_its_address_are_tested_apart(host, response, is_ready):
     (host.root / "kubelet.conf").write_text("    server: https://127.0.0.1:6443\n")
     found = vitals(host, master(host))
     assert found.is_api_ready is is_ready
+    assert vitals(host, master(host), tests_api=False).is_api_ready is None
     assert [endpoint.answers for endpoint in found.endpoints] == ([False, True] if response else [])
 
 
