@@ -142,9 +142,14 @@ def test_restore_survives_network_faults(scene: Scene, pausing: Path) -> None:
     laptop = f"{lab.subnet}.1"
     scene.inventory = pausing
     scene.add_ballast(VICTIM)
+    # Plan first: a plan that knows of the refusal sends the file another way.
+    saved = scene.laptop.home / "saved.plan"
+    _, *arguments, confirm, cluster = scene.restore
+    planned = scene.laptop.run("plan", *arguments, "-o", saved)
+    assert planned.code == 0, planned
     with (
         transfers.refusing_other_masters(scene, VICTIM),
-        scene.start_until("stop.hold acting", *scene.restore) as process,
+        scene.start_until("stop.hold acting", "apply", saved, confirm, cluster) as process,
     ):
         assert f"cannot send the file to {VICTIM}" in process.progress_output
         each(PEERS, lambda peer: cut_off(lab, lab.addresses[peer]))
