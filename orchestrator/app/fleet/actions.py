@@ -27,7 +27,9 @@ from orchestrator.app.sources.locations import open_location
 from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_error, stored_file_mismatch_error
 from orchestrator.core.backups.inspection import verification_lines
 from orchestrator.core.backups.locations import Location, parse_destination
+from orchestrator.core.checks import blockers
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.report.findings import restore_warnings
 from orchestrator.core.report.fleet import ClusterResult, verdict_for_exit_code
 from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_status import summarize_status
@@ -126,10 +128,11 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
 async def _check(_: ClusterTask, session: Session) -> ClusterOutcome:
     result = await check_cluster(CheckRequest(), session)
     if result.error:
+        if isinstance(result.error, RefusedError):  # it only names the blockers, and a fleet shows no findings
+            result.error.message = "; ".join(restore_warnings(blockers(result.findings)))
+            result.error.next_step = suggest_command("check")
         if result.has_state:
             result.error.message = with_advice(result.error.message, result.diagnosis.summary)
-        if isinstance(result.error, RefusedError):
-            result.error.next_step = suggest_command("check")
         raise result.error
     return ClusterOutcome(f"{result.footer} {result.diagnosis.summary}")
 

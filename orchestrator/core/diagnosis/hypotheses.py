@@ -77,7 +77,7 @@ def _occupied(subject: Subject, message: str) -> Cause:
     own = [url_port(etcd.peer_url), url_port(etcd.client_url)] if etcd and subject.is_etcd else [subject.facts.api.port]
     ports = [*map(int, re.findall(r":(\d{1,5}): bind", message))] or own
     if subject.facts.machine.listens.isdisjoint(ports) and not subject.symptoms.is_locked:
-        return _refuted(subject, "another process had its port or files", f"look for a double in {subject.settings}")
+        return _refuted(subject, "another process had its port or files", "look for a second manifest or unit")
     command = shell_line(("ss", "-ltnp", " or ".join(f"sport = :{port}" for port in ports)))
     return subject.repair(
         f"another process has the port or the files of {subject.component}", "stop that process", command

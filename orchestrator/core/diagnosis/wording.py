@@ -116,7 +116,7 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
         Remedy.DISARM: "etcd reports corruption, but its members agree: clear the alarm.",
         Remedy.COMPARE_DATA: "etcd reports corruption: find the divergent member.",
         Remedy.BACK_UP: "Do not restart etcd. Take a backup; then move the files back, or check again.",
-        Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd adds no other one while that is down.",
+        Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd accepts no new member while one is down.",
         Remedy.JOIN: f"Give {hosts} a copy of the others' data.",
     }
     if verdict.step is Remedy.JOIN and _runs_other_cluster(state.member(verdict.hosts[0])):
@@ -137,7 +137,7 @@ def _restore(state: ClusterState, source: Source) -> str:
         return f"Restore {name}, with the writes up to the deletion."
     if source.wal_until_s:
         return f"Restore {name}, with the later writes from the WAL."
-    return f"Restore {name}; no WAL continues it."
+    return f"Restore {name}. No usable WAL was found, so later writes are not included."
 
 
 def _question(state: ClusterState, verdict: Verdict) -> str:
