@@ -149,15 +149,14 @@ async def newest_scheduled_backup(
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup among the scheduled backups on the masters. Raises OrchestratorError."""
     name = cluster.inventory.cluster
+    if not any(host.name in cluster.remotes for host in cluster.inventory.masters):
+        cluster.require_masters_connected()
     listings = await list_scheduled_backups(cluster)
     all_backups = [backup for listing in listings.values() for backup in listing]
-    best = pick(
-        all_backups,
-        name,
-        "the folders of the masters' schedules",
-        suggest_command("backup status"),
-        cluster.clock.time(),
-    )
+    searched = "the folders of the masters' schedules"
+    if unread := {host.name for host in cluster.inventory.masters} - {location.host for location in listings}:
+        searched += f" (not read: {join_names(sorted(unread))})"
+    best = pick(all_backups, name, searched, suggest_command("backup status"), cluster.clock.time())
     for location, backups in listings.items():
         _warn_skipped(
             cluster.reporter,

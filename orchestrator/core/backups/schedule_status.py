@@ -16,7 +16,7 @@ from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from orchestrator.core.backups.uploads import UploadStatus, read_upload_status
 from orchestrator.core.backups.wal_archive import WalStatus, describe_gap, read_wal_status
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.text import format_duration, format_size, format_utc, to_int
+from orchestrator.core.text import format_duration, format_size, format_utc, group_reasons, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.formats import check_format
 from orchestrator.frozen import Frozen
@@ -256,7 +256,7 @@ def backup_statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, 
 def status_lines(
     master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str]
 ) -> tuple[tuple[str, str], ...]:
-    """Return a labelled line for each master that has a schedule, and for each unreachable master."""
+    """Return a labelled line for each master that has a schedule, and for each reason why masters do not respond."""
     lines = []
     for status in master_statuses:
         good = f"{status.name} is dated in the future" if status.is_future_dated else "no good backup yet"
@@ -271,7 +271,7 @@ def status_lines(
             lines.append((f"{status.host} WAL", "; ".join(filter(None, texts))))
         if status.upload:
             lines.append((f"{status.host} upload", status.upload.summary))
-    lines += [(host, f"no response: {reason}") for host, reason in unreachable.items()]
+    lines += [("no response", reason) for reason in group_reasons(unreachable)]
     return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
 
 

@@ -264,9 +264,10 @@ def test_prometheus_metrics_have_help_and_type() -> None:
 
 
 def test_status_lines_show_failures_and_unreachable_masters() -> None:
-    lines = dict(status_lines(backup_statuses((master_schedule(last="failed no space"),)), {"master-2": "timeout"}))
+    unreachable = {"master-2": "timeout", "master-3": "timeout"}
+    lines = dict(status_lines(backup_statuses((master_schedule(last="failed no space"),)), unreachable))
     assert lines["master-1"] == "prod-1-x, 1h old, 5 B, took 2s; last attempt: failed no space"
-    assert lines["master-2"] == "no response: timeout"
+    assert lines["no response"] == "master-2, master-3: timeout"
 
 
 @pytest.mark.parametrize(
