@@ -141,7 +141,8 @@ class Lab:
     def _provision(self, host: Host, sudo_password: str) -> None:
         """Finish the setup that needs a running host: set the sudo password and load the pod images."""
         wait(lambda: self.succeeds(host.name, ["docker", "info"]), f"Docker on {host.name}")
-        self.exec(host.name, ["chpasswd"], stdin=f"admin:{sudo_password}\n".encode())
+        # Checking the default hash, yescrypt, would slow every command that uses sudo.
+        self.exec(host.name, ["chpasswd", "--crypt-method=SHA512"], stdin=f"admin:{sudo_password}\n".encode())
         if host in MASTERS:
             self.exec(host.name, ["sh", "-c", _SAVE_CONFIG])
             self._load_images(host, *POD_IMAGES)

@@ -1,21 +1,17 @@
-"""Hosts that are compromised, that hang, or whose data is not where it appears to be."""
+"""Hosts that are compromised, or that hang."""
 
 from __future__ import annotations
 
 import contextlib
 import json
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.lab import truth
-from tests.e2e.lab.hosts import DATA, MASTERS, WORKERS
-from tests.e2e.lab.lab import SEED, Lab
-from tests.e2e.lab.scene import KNOWN, Scene
+from tests.e2e.lab.hosts import MASTERS, WORKERS
+from tests.e2e.lab.lab import Lab
+from tests.e2e.lab.scene import Scene
 from tests.e2e.lab.truth import STATE
-from tests.support.snapshots import ETCDUTL
 
 HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
 COMPROMISE_MARKER = "/tmp/taken-over"
@@ -91,60 +87,6 @@ def assert_endless_output_fails_with_bounded_memory(scene: Scene) -> None:
     assert (ended.code, MIDDLE in ended.error) == (4, True), ended
     assert process.peak_anonymous_kib < LAPTOP_KIB
     scene.assert_as_before()
-
-
-@contextlib.contextmanager
-def data_behind_symlink(lab: Lab, host: str) -> Iterator[None]:
-    """Move a master's data to another volume, and leave a symlink in its place."""
-    disk = f"{SEED}/disk"
-    move = f"mkdir {disk} && mv {DATA} {disk}/etcd && ln -s {disk}/etcd {DATA}"
-    lab.exec(host, ["sh", "-c", f"systemctl stop kublr kublr-kubelet docker && {move} && systemctl start kublr"])
-    try:
-        lab.wait_healthy()
-        yield
-        assert lab.exec(host, ["readlink", DATA]) == f"{disk}/etcd\n"
-        assert lab.exec(host, ["ls", "-A", disk]) == "etcd\n"
-    finally:
-        lab.exec(host, ["rm", "-rf", disk])
-
-
-@pytest.mark.parametrize(
-    ("strategy", "undo_step", "tool"),
-    [("aided", "commit.putback", ()), ("manual", "commit.unplace", ("--etcdutl", ETCDUTL))],
-    ids=["aided", "manual"],
-)
-def test_interrupted_undos_find_data_on_other_disks(
-    scene: Scene, pausing: Path, strategy: str, undo_step: str, tool: tuple[str | Path, ...]
-) -> None:
-    """One master's data is behind a symlink, and another's disk is missing at first. The laptop dies in both undos."""
-    with_pause = replace(scene, inventory=pausing)
-    abort = ("abort", "-i", pausing, "--confirm", "lab", "--volumes-done")
-    with data_behind_symlink(scene.lab, HEAD):
-        paused = scene.laptop.run(*with_pause.restore, "--strategy", strategy)
-        assert paused.code == 10, paused
-        assert_refused_without_data_disk(scene, *abort)
-        scene.crash_at(f"{undo_step} acting", *abort)
-        aborted = with_pause.resume(max(truth.runs(scene.lab)), "--volumes-done")
-        assert aborted.code == 0, aborted
-        scene.assert_as_before()
-
-        restored = scene.laptop.run(*scene.restore, "--strategy", strategy, *tool)
-        assert restored.code == 0, restored
-        assert truth.value_digests(scene.lab, KNOWN) == scene.known
-        scene.crash_at("commit.swap acting", "rollback", "-i", scene.inventory, "--confirm", "lab")
-        rolled_back = scene.resume(max(truth.runs(scene.lab)))
-        assert rolled_back.code == 0, rolled_back
-        scene.assert_as_before()
-
-
-def assert_refused_without_data_disk(scene: Scene, *arguments: str | Path) -> None:
-    disk = str(Path(DATA).parent)
-    scene.lab.exec(MIDDLE, ["mount", "-t", "tmpfs", "empty", disk])
-    try:
-        refused = scene.laptop.run(*arguments)
-    finally:
-        scene.lab.exec(MIDDLE, ["umount", disk])
-    assert (refused.code, f"{MIDDLE}: the old data has disappeared" in refused.error) == (3, True), refused
 
 
 def test_check_reports_hung_etcd_and_runtimes(scene: Scene) -> None:

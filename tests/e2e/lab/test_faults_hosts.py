@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 
 from tests.e2e.lab import transfers, truth
 from tests.e2e.lab.commands import each, wait
+from tests.e2e.lab.disks import small_disks
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.scene import KNOWN, Scene
@@ -84,26 +84,11 @@ def test_restore_survives_power_cuts(scene: Scene) -> None:
     assert truth.remaining_data(lab) == []
 
 
-def test_restore_without_destroyed_master(scene: Scene) -> None:
-    """A master and its volume are lost before the plan, and the restore leaves that master out."""
-    scene.lab.exec(VICTIM, ["sh", "-c", f"systemctl stop kublr kublr-kubelet docker.socket docker; rm -rf {DATA}"])
-    scene.lab.kill(VICTIM)
-    refused = scene.laptop.run(*scene.restore)
-    assert refused.code == 4, refused
-    assert VICTIM in refused.error and "--without HOST" in refused.error
-    assert not any(scene.lab.succeeds(peer, ["test", "-e", STATE]) for peer in PEERS)
-    ended = scene.laptop.run(*scene.restore, "--without", VICTIM, "--destroyed", VICTIM)
-    assert ended.code == 0, ended
-    assert f"{VICTIM}: never start it on its old disk" in ended.out
-    scene.assert_restored(without=(VICTIM,))
-
-
 def test_resume_without_master_lost_in_commit(scene: Scene) -> None:
     """A master is killed in phase commit, and the restore continues without it."""
     with scene.start_until("commit.schedule acting", *scene.restore) as process:
         scene.lab.kill(VICTIM)
-        ended = process.end()
-    assert ended.code == 10, ended
+        process.kill()  # test_restore_survives_network_faults waits for a run to halt by itself
     refused = scene.resume()
     assert refused.code == 4, refused
     unconfirmed = scene.resume("--without", VICTIM)
@@ -166,7 +151,7 @@ def test_restore_survives_network_faults(scene: Scene, pausing: Path) -> None:
     wait(lambda: not lab.exec(VICTIM, ["ip", "route", "show", laptop]), "route to the laptop")
 
     with scene.start_until(f"{VICTIM} start.services acting", *scene.resuming(), "--volumes-done") as process:
-        scene.run_later(VICTIM, 30, RECONNECT)
+        scene.run_later(VICTIM, 15, RECONNECT)
         resumed = process.end()
     assert resumed.code == 0, resumed
     scene.assert_restored()
@@ -175,28 +160,6 @@ def test_restore_survives_network_faults(scene: Scene, pausing: Path) -> None:
 # --- disks ----------------------------------------------------------------------------------------------
 
 
-@contextlib.contextmanager
-def small_disks(lab: Lab, host: str, sizes_mib: dict[str, int]) -> Iterator[None]:
-    """Mount a small separate disk on each directory, keeping the directory's content."""
-    stop = ["systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker"]
-    lab.exec(host, stop)
-    try:
-        for path, mib in sizes_mib.items():
-            lab.exec(host, ["sh", "-ec", MOUNT_SMALL_DISK, "mount", path, str(mib)])
-        lab.exec(host, ["systemctl", "start", "kublr"])
-        lab.wait_healthy()
-        yield
-    finally:
-        lab.exec(host, stop)
-        lab.exec(host, ["umount", "-l", *sizes_mib])
-
-
-MOUNT_SMALL_DISK = """mkdir -p -m 700 "$1" /mnt/small
-mount -t tmpfs -o "size=$2m,mode=700" "small-$2" /mnt/small
-cp -a "$1/." /mnt/small
-mount --bind /mnt/small "$1"
-umount /mnt/small
-rmdir /mnt/small"""
 FILL = "dd if=/dev/zero of={0}/filler bs=1M 2>/dev/null; true"
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import signal
 import time
@@ -62,8 +63,29 @@ def assert_other_laptop_waits_and_needs_snapshot(scene: Scene, run: str) -> None
     assert (refused.code, "--snapshot" in refused.error) == (64, True), refused
 
 
-def test_every_signal_ends_with_resume_hint(scene: Scene) -> None:
-    """One restore is interrupted by each signal in turn. Each time, the last line shows how to continue."""
+def test_only_one_of_competing_laptops_acts(scene: Scene, tmp_path: Path) -> None:
+    """Two laptops start a restore at once. The winner is suspended, and wakes up after others have ended its run."""
+    with scene.laptop.start(*scene.restore) as first, scene.other.start(*scene.restore) as second:
+        both = (first, second)
+        wait(lambda: any(process.popen.poll() is not None for process in both), "refused laptop")
+        loser, winner = both if first.popen.poll() is not None else (second, first)
+        refused = loser.end()
+        assert refused.code == 11 and refused.error, refused
+        winner.until("stage.push done")
+        winner.popen.send_signal(signal.SIGSTOP)
+
+        interrupt_by_every_signal(replace(scene, laptop=replace(scene.laptop, home=tmp_path / "interrupted")))
+        resume_on_two_laptops(scene, tmp_path)
+        scene.lab.put("/registry/leases/written-since", "by the restored cluster")
+        winner.popen.send_signal(signal.SIGCONT)
+        woken = winner.end()
+    assert woken.code == 11 and woken.error, woken
+    assert scene.lab.range("/registry/leases/written-since")
+    scene.assert_restored()
+
+
+def interrupt_by_every_signal(scene: Scene) -> None:
+    """Resume the open run, and interrupt it by each signal in turn. The last line always shows how to continue."""
     resume = ("resume", "-i", scene.inventory)
 
     def interrupted(words: str, numbers: list[signal.Signals], *arguments: str | Path) -> int:
@@ -77,13 +99,13 @@ def test_every_signal_ends_with_resume_hint(scene: Scene) -> None:
         truth.expire_heartbeat(scene.lab)
         return ended.code
 
-    assert interrupted("stop.hold acting", [signal.SIGHUP], *scene.restore) == 129
+    assert interrupted("stop.hold acting", [signal.SIGHUP], *scene.resuming()) == 129
 
     with Terminal(scene.laptop, *resume) as terminal:
         terminal.until("stop")
         assert terminal.close() == 129
     truth.expire_heartbeat(scene.lab)
-    (run,) = truth.runs(scene.lab)
+    run = json.loads(scene.lab.exec(VICTIM, ["cat", f"{truth.STATE}/claim"]))["run"]
     scene.add_ballast(VICTIM)
 
     assert interrupted("keep.copy acting", [signal.SIGINT, signal.SIGINT], *resume) == 130
@@ -97,29 +119,6 @@ def test_every_signal_ends_with_resume_hint(scene: Scene) -> None:
     assert [end for end in ends if end not in ([], ["0"])] == []
 
     assert interrupted("start.lift acting", [signal.SIGTERM], *resume) == 143
-    ended = scene.resume()
-    assert ended.code == 0, ended
-    scene.assert_restored()
-
-
-def test_only_one_of_competing_laptops_acts(scene: Scene, tmp_path: Path) -> None:
-    """Two laptops start a restore at once. The winner is suspended, two others resume at once, and it wakes up."""
-    with scene.laptop.start(*scene.restore) as first, scene.other.start(*scene.restore) as second:
-        both = (first, second)
-        wait(lambda: any(process.popen.poll() is not None for process in both), "refused laptop")
-        loser, winner = both if first.popen.poll() is not None else (second, first)
-        refused = loser.end()
-        assert refused.code == 11 and refused.error, refused
-        winner.until("keep.copy acting")
-        winner.popen.send_signal(signal.SIGSTOP)
-
-        resume_on_two_laptops(scene, tmp_path)
-        scene.lab.put("/registry/leases/written-since", "by the restored cluster")
-        winner.popen.send_signal(signal.SIGCONT)
-        woken = winner.end()
-    assert woken.code == 11 and woken.error, woken
-    assert scene.lab.range("/registry/leases/written-since")
-    scene.assert_restored()
 
 
 def resume_on_two_laptops(scene: Scene, homes: Path) -> None:

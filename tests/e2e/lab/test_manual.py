@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
+from tests.e2e.lab.disks import data_behind_symlink
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.scene import KNOWN, Scene, proof_of
@@ -16,6 +18,13 @@ from tests.e2e.lab.scene import KNOWN, Scene, proof_of
 MANUAL = ("--strategy", "manual")
 
 
+@pytest.fixture
+def behind_symlink(scene: Scene) -> Iterator[None]:
+    with data_behind_symlink(scene.lab, MASTERS[0].name):
+        yield
+
+
+@pytest.mark.usefixtures("behind_symlink")
 def test_manual_restore_is_staged_beside_live_etcd_and_resumed(scene: Scene, without_bump: Path) -> None:
     """It gives the same keys, values and HashKV as an aided restore, but another cluster ID."""
     scene.inventory = without_bump
@@ -44,7 +53,6 @@ def term(lab: Lab, host: str) -> int:
     return int(lab.etcdctl("get", "any", host=host)["header"]["raft_term"])
 
 
-@pytest.mark.full
 def test_single_restored_master_rejects_old_member_until_it_joins(scene: Scene) -> None:
     """Two masters are declared destroyed, but one of them later starts on its old disk. Then both join."""
     lab = scene.lab

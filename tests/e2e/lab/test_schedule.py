@@ -14,7 +14,7 @@ from orchestrator.core.backups.catalog import ScheduledBackupMetadata, read_back
 from orchestrator.core.backups.schedules import on_calendar, timer_period
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, run, wait
-from tests.e2e.lab.hosts import MASTERS
+from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
 
@@ -71,6 +71,7 @@ def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other
     assert not {"other-facts", "changed-since"} & {
         finding["name"] for finding in json.loads(planned.out)["plan"]["findings"]
     }, planned
+    each(MASTERS, lambda master: lab.switch(master.name, "restore_db", "left"))
     with other_laptop.start("apply", saved, "--confirm", "lab") as process:
         process.until("down.unit.docker acting")
         process.kill()
@@ -80,6 +81,27 @@ def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other
     assert lab.range(LATER) == {}
     assert len(truth.hashes(lab)) == 1
     assert lab.succeeds(MASTERS[0].name, ["test", "-s", path]), "the backup stays"
+    again = laptop.run("apply", saved, "--confirm", "lab")
+    assert (again.code, "used" in again.error) == (5, True), again
+    assert_agent_does_not_restore_again(lab)
+
+
+def assert_agent_does_not_restore_again(lab: Lab) -> None:
+    """A leftover restore.db would restore at each start of the pod, and lose newer writes."""
+    for master in MASTERS:
+        left = lab.exec(master.name, ["sh", "-c", f"cd {DATA} && ls -d restore.db*"]).split()
+        assert left == [f"restore.db.kr-{max(truth.runs(lab))}"], master.name
+    lab.put(LATER, "acknowledged")
+    each(MASTERS, lambda master: restart_etcd(lab, master.name))
+    lab.wait_healthy()
+    assert lab.range(LATER) == {LATER: b"acknowledged"}
+
+
+def restart_etcd(lab: Lab, host: str) -> None:
+    """Stop the etcd container, and wait until kubelet has started a new one."""
+    old = lab.exec(host, ["docker", "ps", "-q", "--filter", "name=k8s_etcd_"]).strip()
+    lab.exec(host, ["docker", "stop", "-t", "10", old])
+    wait(lambda: lab.exec(host, ["docker", "ps", "-q", "--filter", "name=k8s_etcd_"]).strip() not in ("", old), "pod")
 
 
 HEAD, FOLDER = MASTERS[0].name, "/var/backups/daily"

@@ -24,7 +24,8 @@ LATER = f"{PREFIX}configmaps/namespace-later/"
 
 
 @pytest.fixture(scope="module")
-def converted(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
+def cluster(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
+    """The converted lab. Each test resets it, with the etcd of its choice."""
     lab.reset()  # the previous test may have left a host powered off
     cluster = Systemd(lab, tmp_path_factory.mktemp("systemd") / "inventory.yml")
     cluster.provision()
@@ -33,18 +34,6 @@ def converted(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest
         lab.down()
     else:
         rebuild_lab(lab)
-
-
-@pytest.fixture
-def cluster(converted: Systemd) -> Systemd:
-    converted.reset(initial_snapshot(converted.lab))
-    return converted
-
-
-@pytest.fixture
-def apart(converted: Systemd) -> Systemd:
-    converted.reset(initial_snapshot(converted.lab), apart=True)
-    return converted
 
 
 def back_up_then_write(cluster: Systemd, path: Path) -> Path:
@@ -58,6 +47,16 @@ def back_up_then_write(cluster: Systemd, path: Path) -> Path:
 def restore(cluster: Systemd, backup: Path) -> tuple[str | Path, ...]:
     arguments = ("--snapshot", backup, "--override", "quorum-healthy", "--confirm", "lab")
     return ("restore", "-i", cluster.inventory, *arguments)
+
+
+def cut_power(lab: Lab, laptop: Laptop, host: str, words: str, *arguments: str | Path) -> None:
+    """Kill a command once it has printed the text, and reboot the host."""
+    with laptop.start(*arguments) as process:
+        process.until(words)
+        process.kill()
+    lab.reboot(host)
+    lab.succeeds(host, ["systemctl", "is-system-running", "--wait"])
+    truth.expire_heartbeat(lab)
 
 
 def assert_wal_on_its_mount(cluster: Systemd) -> None:
@@ -86,23 +85,22 @@ def assert_restored(cluster: Systemd, output: str) -> None:
     assert not [line for line in truth.leftovers(lab) if STATE in line or "orchestrator" in line]
 
 
-def test_resume_after_laptop_crash_and_reboot_then_rollback(
+def test_debian_etcd_is_restored_through_power_cuts_and_rolled_back(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
+    """The etcdctl of etcd 3.4.23 does the restore. The laptop and a master lose power before and in the outage."""
+    cluster.reset(initial_snapshot(cluster.lab), tools_of("3.4.23"))
     lab, backup = cluster.lab, back_up_then_write(cluster, tmp_path)
     before, cluster_id = lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id
-    shown = laptop.run("plan", *restore(cluster, backup)[1:-2], "--json")
-    assert shown.code == 0, shown
-    assert not lab.succeeds(MASTERS[0].name, ["test", "-e", STATE])
-    with laptop.start(*restore(cluster, backup)) as process:
-        process.until("keep.aside done")
-        process.kill()
-    lab.reboot(CONFIG_FILE_MASTER.name)
-    lab.succeeds(CONFIG_FILE_MASTER.name, ["systemctl", "is-system-running", "--wait"])
+    victim = CONFIG_FILE_MASTER.name
+    resume = ("resume", "--confirm", "lab", "-i", cluster.inventory)
+    cut_power(lab, laptop, victim, f"{victim} stage.restore acting", *restore(cluster, backup))
+    for master in MASTERS:
+        assert set(cluster.active(master, *UNITS)) == {"active"}, "nothing was stopped yet"
+    cut_power(lab, laptop, victim, "keep.aside done", *resume)
     for master in MASTERS:
         assert set(cluster.active(master, *UNITS)) == {"inactive"}, "held, through a reboot"
-    truth.expire_heartbeat(lab)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
+    resumed = other_laptop.run(*resume, "--json")
     assert resumed.code == 0, resumed
     assert_restored(cluster, resumed.out)
     for master in MASTERS:
@@ -120,102 +118,71 @@ def test_resume_after_laptop_crash_and_reboot_then_rollback(
         assert lab.exec(master.name, ["sh", "-c", f"find {DATA} -name '*kr-*'"]) == ""
 
 
-def test_debian_etcd_is_restored_with_its_own_etcdctl(
-    converted: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
-) -> None:
-    """The etcdctl of etcd 3.4.23 does the restore. Meanwhile the laptop crashes and a master loses power.
-
-    Another laptop resumes and repeats the incomplete restores.
-    """
-    lab, tools = converted.lab, tools_of("3.4.23")
-    converted.reset(initial_snapshot(lab), tools)
-    with laptop.start(*restore(converted, back_up_then_write(converted, tmp_path))) as process:
-        process.until(f"{CONFIG_FILE_MASTER.name} stage.restore acting")
-        process.kill()
-    lab.reboot(CONFIG_FILE_MASTER.name)
-    lab.succeeds(CONFIG_FILE_MASTER.name, ["systemctl", "is-system-running", "--wait"])
-    for master in MASTERS:
-        assert set(converted.active(master, *UNITS)) == {"active"}, "nothing was stopped yet"
-    truth.expire_heartbeat(lab)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", converted.inventory, "--json")
-    assert resumed.code == 0, resumed
-    assert_restored(converted, resumed.out)
-    finished = laptop.run("finish", "-i", converted.inventory, "--confirm", "lab")
-    assert finished.code == 0, finished
-
-
-def test_single_member_with_debian_defaults_is_restored(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+def test_single_member_with_debian_defaults_is_restored(cluster: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """The member sets only its name and data directory, so etcd listens on localhost without TLS."""
-    lab, name = converted.lab, MASTERS[0].name
-    converted.reset(initial_snapshot(lab), tools_of("3.4.23"))
-    converted.make_standalone(MASTERS[0])
+    lab, name = cluster.lab, MASTERS[0].name
+    cluster.reset(initial_snapshot(lab), tools_of("3.4.23"))
+    cluster.make_standalone(MASTERS[0])
     hosts = lab.exec(name, ["cat", "/etc/hosts"])
     lab.exec(name, ["etcdctl", "put", "key", "in the backup"])
-    taken = laptop.run("backup", "-i", converted.inventory, "--to", tmp_path / "backups")
+    taken = laptop.run("backup", "-i", cluster.inventory, "--to", tmp_path / "backups")
     assert taken.code == 0, taken
     lab.exec(name, ["etcdctl", "put", "key", "later"])
     (backup,) = (tmp_path / "backups").rglob("*.db")
 
-    restored = laptop.run(*restore(converted, backup))
+    restored = laptop.run(*restore(cluster, backup))
 
     assert restored.code == 0, restored
     assert lab.exec(name, ["etcdctl", "get", "key", "--print-value-only"]).strip() == "in the backup"
     assert lab.exec(name, ["cat", "/etc/hosts"]) == hosts
 
 
-def test_newest_etcd_is_restored_by_an_older_tool(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
-    tools = replace(tools_of("3.7.3"), status=tools_of("3.5.16").status)
-    converted.reset(initial_snapshot(converted.lab), tools)
-    restored = laptop.run(*restore(converted, back_up_then_write(converted, tmp_path)), "--json")
-    assert restored.code == 0, restored
-    assert json.loads(restored.out)["expected"]["revision"] > 1_000_000_000, "with a revision bump"
-    assert_restored(converted, restored.out)
-
-
-def test_check_reports_master_whose_tool_is_too_old(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+def test_check_reports_master_whose_tool_is_too_old(cluster: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """The versions of a stopped cluster are read from the binaries on its hosts."""
-    lab, tools = converted.lab, tools_of("3.6.16")
-    converted.reset(initial_snapshot(lab), tools)
-    backup, outdated = back_up_then_write(converted, tmp_path), MASTERS[2].name
+    lab, tools = cluster.lab, tools_of("3.6.16")
+    cluster.reset(initial_snapshot(lab), tools)
+    backup, outdated = back_up_then_write(cluster, tmp_path), MASTERS[2].name
     each(MASTERS, lambda master: lab.exec(master.name, ["systemctl", "stop", "kube-apiserver", "etcd"]))
     lab.exec(outdated, ["rm", "/usr/bin/etcdutl"])
     run(["docker", "cp", str(tools_of("3.4.23").status), f"{lab.container(outdated)}:/usr/bin/etcdctl"])
-    checked = laptop.run("check", "-i", converted.inventory, "--snapshot", backup, "--json")
+    checked = laptop.run("check", "-i", cluster.inventory, "--snapshot", backup, "--json")
     findings = {finding["name"]: finding["host"] for finding in json.loads(checked.out)["findings"]}
     assert findings.get("tool") == outdated, checked.out
 
 
 def test_separate_api_servers_are_held_down_with_masters(
-    apart: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
+    cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
-    lab, backup = apart.lab, back_up_then_write(apart, tmp_path)
+    """The members run the newest etcd, which an older tool restores."""
+    tools = replace(tools_of("3.7.3"), status=tools_of("3.5.16").status)
+    cluster.reset(initial_snapshot(cluster.lab), tools, apart=True)
+    lab, backup = cluster.lab, back_up_then_write(cluster, tmp_path)
     cluster_id = lab.hashkv(MASTERS[0].name).cluster_id
     for undone in (True, False):
-        with laptop.start(*restore(apart, backup)) as process:
-            process.until("commit.place done")
-            process.kill()
-        lab.reboot(WORKERS[0].name)
-        lab.succeeds(WORKERS[0].name, ["systemctl", "is-system-running", "--wait"])
+        cut_power(lab, laptop, WORKERS[0].name, "commit.place done", *restore(cluster, backup))
         for host in WORKERS:
-            assert set(apart.active(host, "kube-scheduler", "kube-apiserver")) == {"inactive"}, "held with the masters"
-        truth.expire_heartbeat(lab)
+            assert set(cluster.active(host, "kube-scheduler", "kube-apiserver")) == {"inactive"}, (
+                "held with the masters"
+            )
         if undone:
-            aborted = other_laptop.run("abort", "-i", apart.inventory, "--confirm", "lab")
+            aborted = other_laptop.run("abort", "-i", cluster.inventory, "--confirm", "lab")
             assert aborted.code == 0, aborted
             assert (len(lab.range(LATER)), lab.hashkv(MASTERS[0].name).cluster_id) == (5, cluster_id)
         else:
-            resumed = other_laptop.run("resume", "--confirm", "lab", "-i", apart.inventory, "--json")
+            resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
             assert resumed.code == 0, resumed
-            assert_restored(apart, resumed.out)
+            assert_restored(cluster, resumed.out)
+            assert json.loads(resumed.out)["expected"]["revision"] > 1_000_000_000, "with a revision bump"
         for host in WORKERS:
-            assert apart.active(host, "kube-scheduler", "kube-apiserver") == ["active"] * 2
-            assert apart.is_ready(host)
+            assert cluster.active(host, "kube-scheduler", "kube-apiserver") == ["active"] * 2
+            assert cluster.is_ready(host)
 
 
 def test_salvage_restore_and_join_after_losing_two_masters(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
     """The survivor's data is salvaged and restored on it alone. The others return on their old disks and rejoin."""
+    cluster.reset(initial_snapshot(cluster.lab))
     lab, (survivor, *lost), key = cluster.lab, MASTERS, f"{LATER}last"
     lab.put(key, "written last")
     each(lost, lambda master: lab.kill(master.name))
@@ -246,14 +213,11 @@ def test_salvage_restore_and_join_after_losing_two_masters(
 
 def test_unlock_of_reinit_removes_staged_wal(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
     """The laptop crashes while the member joins, and the master reboots. The old data stays, and a new run succeeds."""
+    cluster.reset(initial_snapshot(cluster.lab))
     lab, failed = cluster.lab, CONFIG_FILE_MASTER
     lab.exec(failed.name, ["sh", "-c", f"systemctl stop kube-apiserver etcd; rm {WAL}/*.wal {MEMBER}/snap/db"])
-    with laptop.start("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab") as process:
-        process.until("commit.join acting")
-        process.kill()
-    lab.reboot(failed.name)
-    lab.succeeds(failed.name, ["systemctl", "is-system-running", "--wait"])
-    truth.expire_heartbeat(lab)
+    reinit = ("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab")
+    cut_power(lab, laptop, failed.name, "commit.join acting", *reinit)
     run = truth.runs(lab, failed.name)[-1]
     staged = f"{WAL}/.kr-{run}.staged"  # whether the join had reached this point or not
     lab.exec(failed.name, ["sh", "-c", f"mkdir -p {staged} && head -c 64000000 /dev/zero >{staged}/0.wal"])
@@ -269,7 +233,7 @@ def test_unlock_of_reinit_removes_staged_wal(cluster: Systemd, laptop: Laptop, o
     assert not lab.succeeds(failed.name, ["test", "-e", staged])
     assert lab.exec(failed.name, aside) == old
     assert set(cluster.active(failed, *UNITS)) == {"inactive"}, "the master stays down"
-    rejoined = other_laptop.run("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab", "--json")
+    rejoined = other_laptop.run(*reinit, "--json")
     assert rejoined.code == 0, rejoined
     assert len(truth.hashes(lab)) == 1
     assert_wal_on_its_mount(cluster)

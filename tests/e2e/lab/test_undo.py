@@ -1,166 +1,124 @@
-"""Undoing a run: before the point of no return, after the workers restarted, and before anything was stopped."""
+"""Undoing a run: before anything was stopped, before the point of no return, and after the workers restarted."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
-
-import pytest
 
 from tests.e2e.lab import truth
-from tests.e2e.lab.hosts import DATA, HOSTS, MASTERS
+from tests.e2e.lab.disks import data_behind_symlink
+from tests.e2e.lab.hosts import DATA, MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import FinishedCommand, Laptop
-from tests.e2e.lab.truth import STATE, Backup
-from tests.support.snapshots import PREFIX
+from tests.e2e.lab.scene import KNOWN, Scene, proof_of
+from tests.e2e.lab.truth import STATE
 
-LATER = f"{PREFIX}configmaps/namespace-later/"
-SINCE = f"{PREFIX}configmaps/namespace-since/"
+HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
+CONFIRM = ("--confirm", "lab")
 FIND_FILES_LEFT = f"find /mnt/master-pd {STATE} -mindepth 1 ! -path '{DATA}/member*' ! -path '*/steps*'"
 
 
-@pytest.fixture
-def lab_with_writes(fresh: Lab, backup: Backup) -> Iterator[Lab]:
-    """A cluster with writes after the backup, which an undo must bring back."""
-    for number in range(20):
-        fresh.put(f"{LATER}object-{number}", "written after the backup")
-    yield fresh
+def test_runs_are_unlocked_aborted_and_rolled_back(scene: Scene, pausing: Path) -> None:
+    """One master's data is behind a symlink, and another's disk is missing at first. The laptop dies in both undos."""
+    with data_behind_symlink(scene.lab, HEAD):
+        unlock_run_that_stopped_nothing(scene)
+        abort_after_commit(replace(scene, inventory=pausing))
+        roll_back_after_workers(replace(scene, inventory=scene.lab.inventory))
+        assert_finish_matches_dry_run(scene)
+        scene.assert_as_before()
 
 
-def restore(lab: Lab, backup: Backup) -> tuple[str | Path, ...]:
-    arguments = ("--snapshot", backup.path, "--override", "quorum-healthy", "--confirm", "lab")
-    return ("restore", "-i", lab.inventory, *arguments)
+def files_left(lab: Lab, host: str) -> set[str]:
+    """Return what runs have left on a master, except the evidence of their steps."""
+    return set(lab.exec(host, ["sh", "-c", FIND_FILES_LEFT]).splitlines())
 
 
-def crash_at(laptop: Laptop, words: str, *arguments: str | Path) -> None:
-    with laptop.start(*arguments) as process:
-        process.until(words)
-        process.kill()
+def any_master_has(lab: Lab, name: str) -> bool:
+    return any(name in path for master in MASTERS for path in files_left(lab, master.name))
 
 
-def cluster_id(lab: Lab) -> str:
-    return lab.hashkv(MASTERS[0].name).cluster_id
+def unlock_run_that_stopped_nothing(scene: Scene) -> None:
+    unlock = ("unlock", "-i", scene.inventory, *CONFIRM)
+    scene.crash_at(f"{HEAD} stage.push done", *scene.restore)
+    assert any_master_has(scene.lab, "/snapshot.db")
+    scene.other.assert_waits_for_holder(*unlock)
+    truth.expire_heartbeat(scene.lab)
+
+    scene.other.json(*unlock)
+
+    assert truth.leftovers(scene.lab) == []
+    assert not any_master_has(scene.lab, "/snapshot.db")
 
 
-def keys(lab: Lab) -> dict[str, str]:
-    return truth.value_digests(lab, f"{PREFIX}configmaps/")
+def abort_after_commit(scene: Scene) -> None:
+    lab = scene.lab
+    paused = scene.laptop.run(*scene.restore)
+    assert paused.code == 10, paused
+    run = max(truth.runs(lab))
+    early = scene.other.run("rollback", "-i", scene.inventory, *CONFIRM)
+    assert (early.code, early.next_step) == (3, f"orchestrator abort -i {scene.inventory} {run}")
+    assert scene.other.json("abort", "-i", scene.inventory, "--dry-run")["plan"]["undoes"] == run
+    assert max(truth.runs(lab)) == run, "a plan that is only shown leaves nothing on a host"
+    abort = ("abort", "-i", scene.inventory, *CONFIRM, "--volumes-done")
+    assert_refused_without_data_disk(scene, *abort)
+
+    scene.crash_at("commit.putback acting", *abort)
+    aborted = scene.resume(max(truth.runs(lab)), "--volumes-done", "--json")
+
+    assert proof_of(aborted)["cluster_id"] == scene.old_id
+    paths = files_left(lab, LAST)
+    assert f"{DATA}.kr-{run}" not in paths, "the copy of data that never moved"
+    assert f"{DATA}/restore.db.kr-{run}" in paths, "restore.db is renamed, not removed"
+    assert not any_master_has(lab, "/snapshot.db")
+    assert any_master_has(lab, f"{run}/safety.db")
+    gone = scene.laptop.run("resume", "-i", scene.inventory, run)
+    assert (gone.code, "was undone by" in gone.error) == (11, True), gone
+    scene.assert_as_before()
 
 
-def files_left(lab: Lab) -> dict[str, set[str]]:
-    """Return what runs have left on each master, except the evidence of their steps."""
-    return {master.name: set(lab.exec(master.name, ["sh", "-c", FIND_FILES_LEFT]).splitlines()) for master in MASTERS}
+def assert_refused_without_data_disk(scene: Scene, *arguments: str | Path) -> None:
+    disk = str(Path(DATA).parent)
+    scene.lab.exec(MIDDLE, ["mount", "-t", "tmpfs", "empty", disk])
+    try:
+        refused = scene.laptop.run(*arguments)
+    finally:
+        scene.lab.exec(MIDDLE, ["umount", disk])
+    assert (refused.code, f"{MIDDLE}: the old data has disappeared" in refused.error) == (3, True), refused
 
 
-def parse_result(ended: FinishedCommand) -> dict[str, Any]:
-    assert ended.code == 0, ended
-    result: dict[str, Any] = json.loads(ended.out)
-    return result
-
-
-def test_abort_after_commit(lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup) -> None:
-    lab = lab_with_writes
-    before, old_id = keys(lab), cluster_id(lab)
-    hosts_files = truth.hosts_files(lab)
-    crash_at(laptop, "commit.schedule done", *restore(lab, backup))
-    (run,) = truth.runs(lab)
-    other_laptop.assert_waits_for_holder("abort", "-i", lab.inventory, "--confirm", "lab")
-    truth.expire_heartbeat(lab)
-    rolled = other_laptop.run("rollback", "-i", lab.inventory, "--confirm", "lab")
-    assert (rolled.code, rolled.next_step) == (3, f"orchestrator abort -i {lab.inventory} {run}")
-    shown = parse_result(other_laptop.run("abort", "-i", lab.inventory, "--dry-run", "--json"))
-    assert shown["plan"]["undoes"] == run
-    assert truth.runs(lab) == [run], "a plan that is only shown leaves nothing on a host"
-
-    aborted = parse_result(other_laptop.run("abort", "-i", lab.inventory, run, "--confirm", "lab", "--json"))
-
-    assert aborted["proof"]["cluster_id"] == old_id == cluster_id(lab)
-    assert keys(lab) == before
-    assert len(truth.hashes(lab)) == 1
-    assert truth.leftovers(lab) == []
-    assert truth.hosts_files(lab) == hosts_files
-    for host, paths in files_left(lab).items():
-        assert not [path for path in paths if path.endswith(("/snapshot.db", f".kr-{run}/member"))], host
-        assert f"{DATA}.kr-{run}" not in paths, "the copy of data that never moved"
-        assert f"{DATA}/restore.db.kr-{run}" in paths, "restore.db is renamed, not removed"
-    assert any(f"{STATE}/{run}/safety.db" in paths for paths in files_left(lab).values())
-    gone = laptop.run("resume", "-i", lab.inventory, run)
-    assert gone.code == 11, gone
-    assert "was undone by" in gone.error
-
-
-def test_rollback_after_workers_then_finish(
-    lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
-) -> None:
-    lab = lab_with_writes
-    before, old_id = keys(lab), cluster_id(lab)
-    restored = laptop.run(*restore(lab, backup))
-    assert restored.code == 0, restored
-    (run,) = truth.runs(lab)
-    assert lab.range(LATER) == {}
-    lab.put(f"{SINCE}object", "written since the restore")
+def roll_back_after_workers(scene: Scene) -> None:
+    lab = scene.lab
+    scene.laptop.json(*scene.restore)
+    run = max(truth.runs(lab))
+    assert truth.value_digests(lab, KNOWN) == scene.known
+    lab.put(f"{KNOWN}namespace-since/object", "written since the restore")
     boots = truth.boots(lab)
 
-    crash_at(laptop, "commit.swap acting", "rollback", "-i", lab.inventory, "--confirm", "lab")
+    scene.crash_at("commit.swap acting", "rollback", "-i", scene.inventory, *CONFIRM)
     for master in MASTERS:
         assert truth.active(lab, master.name) == ["inactive"] * 3, f"{master.name} is held down"
-    rollback_run = max(truth.runs(lab))
-    truth.expire_heartbeat(lab)
-    rolled = parse_result(other_laptop.run("resume", "--confirm", "lab", "-i", lab.inventory, rollback_run, "--json"))
+    rollback = max(truth.runs(lab))
+    rolled_back = scene.resume(rollback, "--json")
 
-    assert rolled["proof"]["cluster_id"] == old_id == cluster_id(lab)
-    assert keys(lab) == before
-    assert lab.range(SINCE) == {}
-    assert len(truth.hashes(lab)) == 1
-    assert truth.leftovers(lab) == []
+    assert proof_of(rolled_back)["cluster_id"] == scene.old_id
     rebooted = {host for host, boot in truth.boots(lab).items() if boot != boots[host]}
-    assert rebooted == {host.name for host in HOSTS if not host.member}
-    again = laptop.run("rollback", "-i", lab.inventory, run, "--confirm", "lab")
-    assert (again.code, rollback_run in again.next_step) == (3, True), again
-
-    assert_finish_matches_dry_run(lab, laptop, before)
+    assert rebooted == {worker.name for worker in WORKERS}
+    again = scene.laptop.run("rollback", "-i", scene.inventory, run, *CONFIRM)
+    assert (again.code, rollback in again.next_step) == (3, True), again
 
 
-def assert_finish_matches_dry_run(lab: Lab, laptop: Laptop, before: dict[str, str]) -> None:
-    for master in MASTERS:
-        lab.exec(master.name, ["sh", "-c", f"echo mine >{DATA}.kr-mine"])
-    shown = parse_result(laptop.run("finish", "-i", lab.inventory, "--dry-run", "--json"))
-    named: dict[str, set[str]] = {master.name: set() for master in MASTERS}
-    for step in shown["plan"]["phases"][-1]["steps"]:
-        if "release.remove" in step["id"]:
-            named[step["host"]].add(step["title"].split()[1])
-    files_before = files_left(lab)
+def assert_finish_matches_dry_run(scene: Scene) -> None:
+    lab = scene.lab
+    foreign = f"{DATA}.kr-mine"
+    lab.exec(LAST, ["touch", foreign])
+    steps = scene.laptop.json("finish", "-i", scene.inventory, "--dry-run")["plan"]["phases"][-1]["steps"]
+    named = {step["title"].split()[1] for step in steps if step["host"] == LAST and "release.remove" in step["id"]}
+    before = files_left(lab, LAST)
 
-    finished = laptop.run("finish", "-i", lab.inventory, "--confirm", "lab")
+    scene.laptop.json("finish", "-i", scene.inventory, *CONFIRM)
 
-    assert finished.code == 0, finished
-    files_after = files_left(lab)
-    for host in named:
-        gone = files_before[host] - files_after[host]
-        assert named[host], host
-        assert named[host] <= gone
-        assert all(any(path == name or path.startswith(f"{name}/") for name in named[host]) for path in gone), host
-        assert f"{DATA}.kr-mine" in files_after[host]
-    assert any(path.endswith("/safety.db") for paths in files_after.values() for path in paths)
-    assert keys(lab) == before
-
-
-def test_unlock_of_run_that_stopped_nothing(
-    lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
-) -> None:
-    lab = lab_with_writes
-    crash_at(laptop, "master-2 stage.push done", *restore(lab, backup))
-    assert any(path.endswith("/snapshot.db") for paths in files_left(lab).values() for path in paths)
-    other_laptop.assert_waits_for_holder("unlock", "-i", lab.inventory, "--confirm", "lab")
-    truth.expire_heartbeat(lab)
-    held = other_laptop.run("plan", "-i", lab.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
-    assert held.code == 11, held
-
-    unlocked = other_laptop.run("unlock", "-i", lab.inventory, "--confirm", "lab")
-
-    assert unlocked.code == 0, unlocked
-    assert truth.leftovers(lab) == []
-    assert not any("/snapshot.db" in path for paths in files_left(lab).values() for path in paths)
-    free = other_laptop.run("plan", "-i", lab.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
-    assert free.code == 0, free
+    gone = before - files_left(lab, LAST)
+    assert named and named <= gone
+    assert all(any(Path(path).is_relative_to(name) for name in named) for path in gone)
+    assert foreign not in gone
+    assert any_master_has(lab, "/safety.db")
+    lab.exec(LAST, ["rm", foreign])

@@ -35,25 +35,34 @@ def run_next_step(scene, refused):
     assert ended.code == 0, ended
 
 
-@pytest.mark.parametrize(("commit", "options"), [("a8fcae3c", ()), ("9e0ddb8e", ()), ("d9c50ed9", ("-v",))])
-def test_run_of_an_earlier_release_is_resumed_rolled_back_and_finished(scene, commit, options):
-    run = crash_at(scene, commit, "keep.copy acting", *options)
-    plan = f"{STATE}/{run}/plan.json"
-    stored = on_masters(scene, f"sha256sum <{plan}")
+def assert_resumed(scene, run):
+    checksum = f"sha256sum <{STATE}/{run}/plan.json"
+    stored = on_masters(scene, checksum)
     status = succeeds(scene, "status")
     assert {f"{status['plan_sha256']}  -\n"} == stored
     assert "etcd" in status["down"]["master-1"]
+    resumed = scene.resume()
+    assert resumed.code == 0, resumed
+    assert truth.value_digests(scene.lab, "/registry/configmaps/") == scene.known
+    assert on_masters(scene, checksum) == stored
+    assert succeeds(scene, "report")["is_complete"]
 
+
+@pytest.mark.parametrize(("commit", "options"), [("9e0ddb8e", ()), ("d9c50ed9", ("-v",))])
+def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
+    assert_resumed(scene, crash_at(scene, commit, "keep.copy acting", *options))
+    scene.assert_restored()
+
+
+def test_run_of_a8fcae3c_is_resumed_unless_forged_and_rolled_back(scene):
+    run = crash_at(scene, "a8fcae3c", "keep.copy acting")
+    plan = f"{STATE}/{run}/plan.json"
     on_masters(scene, f"cp {plan} /root/plan && sed -i 's|umask 077|touch /root/forged|' {plan}")
     forged = scene.resume()
     assert (forged.code, "not from this program" in forged.error) == (10, True), forged
     on_masters(scene, f"test ! -e /root/forged && mv /root/plan {plan}")
 
-    resumed = scene.resume()
-    assert resumed.code == 0, resumed
-    assert truth.value_digests(scene.lab, "/registry/configmaps/") == scene.known
-    assert on_masters(scene, f"sha256sum <{plan}") == stored
-    assert succeeds(scene, "report")["is_complete"]
+    assert_resumed(scene, run)
     succeeds(scene, "rollback", "--confirm", "lab")
     scene.assert_as_before()
 

@@ -86,7 +86,11 @@ def assert_down(lab: Lab) -> None:
 # --- on the masters ---------------------------------------------------------------------------------------
 
 
-def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: MakeInventory, tmp_path: Path) -> None:
+def test_abort_undoes_hook_that_failed_on_one_master(
+    hooked: Lab, laptop: Laptop, other_laptop: Laptop, with_hook: MakeInventory, tmp_path: Path
+) -> None:
+    """The aborting laptop crashes while the undo hooks run. Each undo hook still runs only once."""
+    before = truth.value_digests(hooked, f"{PREFIX}configmaps/")
     for key, value in VOLUME.items():
         hooked.etcdctl("put", f"{PREFIX}{key}", stdin=value)
     backup = truth.back_up(hooked, tmp_path / "backup.db")
@@ -96,16 +100,36 @@ def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: 
     words = " ".join(shown.out.split())
     assert f"{HOOK} 'two words'" in words and "ORCHESTRATOR_SNAPSHOT_SHA256" in words, shown
     assert "pv-1 (ebs.csi.aws.com vol-0a, for shop/data)" in words, shown
+    hooked.exec(MASTERS[1].name, ["touch", f"{HOOK_OUTPUT}-fails"])
 
-    done = laptop.run(*restore(hook_inventory, backup))
+    failed = laptop.run(*restore(hook_inventory, backup))
 
-    assert done.code == 0, done
-    assert "for the persistent volumes not counted" in " ".join(done.out.split()), done
-    assert_restored(hooked, backup)
+    assert failed.code == 10, failed
+    assert re.search(rf"{MASTERS[1].name}: run .*: failed \(exit 3\): no volume of that name", failed.error, re.DOTALL)
+    assert "`resume` runs it again" in failed.error and "--volumes-done" in failed.error
+    assert_down(hooked)
+    assert_hooks_received_run_facts(hooked, backup)
     (run,) = truth.runs(hooked)
+    statuses = [list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) for master in MASTERS]
+    assert statuses == [["0"], ["3"], ["0"]]
+    with other_laptop.start("abort", "-i", hook_inventory, "--confirm", "lab") as process:
+        process.until("volumes.undo acting")
+        process.kill()
+    truth.expire_heartbeat(hooked)
+    resumed = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
+    assert resumed.code == 0, resumed
+    for master in MASTERS:
+        undone = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/undone"]).splitlines()
+        assert undone == [f"abort of {run} on {master.name}"]
+    assert truth.value_digests(hooked, f"{PREFIX}configmaps/") == before
+    assert truth.leftovers(hooked) == []
+
+
+def assert_hooks_received_run_facts(lab: Lab, backup: Backup) -> None:
+    (run,) = truth.runs(lab)
     sha256 = truth.digest(backup.path.read_bytes())
     for master in MASTERS:
-        env_text = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/environment"])
+        env_text = lab.exec(master.name, ["cat", f"{HOOK_OUTPUT}/environment"])
         variables = dict(line.split("=", 1) for line in env_text.splitlines())
         taken = variables.pop("ORCHESTRATOR_SNAPSHOT_TAKEN_UTC")
         assert taken.startswith("20") and taken.endswith("Z"), "the lab's Nodes renew their leases"
@@ -122,39 +146,10 @@ def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: 
             "ORCHESTRATOR_DATA": DATA,
             "ORCHESTRATOR_FACTS": f"{STATE}/{run}/plan.json",
         }
-        facts = json.loads(hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/facts"]))
+        facts = json.loads(lab.exec(master.name, ["cat", f"{HOOK_OUTPUT}/facts"]))
         assert [volume["handle"] for volume in facts["volumes"] if volume["name"] == "pv-1"] == ["vol-0a"]
-        seen = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/seen"]).split("\n")
+        seen = lab.exec(master.name, ["cat", f"{HOOK_OUTPUT}/seen"]).split("\n")
         assert seen[:6] == ["1 two words", "0", "/dev/null", "inactive", "inactive", "inactive"]
-        assert list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) == ["0"]
-
-
-def test_abort_undoes_hook_that_failed_on_one_master(
-    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory
-) -> None:
-    """The aborting laptop crashes while the undo hooks run. Each undo hook still runs only once."""
-    before = truth.value_digests(hooked, f"{PREFIX}configmaps/")
-    hook_inventory = with_hook({"hook": [HOOK, "all"], "on": "masters", "undo": [UNDO]})
-    hooked.exec(MASTERS[1].name, ["touch", f"{HOOK_OUTPUT}-fails"])
-
-    failed = laptop.run(*restore(hook_inventory, backup))
-
-    assert failed.code == 10, failed
-    assert re.search(rf"{MASTERS[1].name}: run .*: failed \(exit 3\): no volume of that name", failed.error, re.DOTALL)
-    assert "`resume` runs it again" in failed.error and "--volumes-done" in failed.error
-    assert_down(hooked)
-    (run,) = truth.runs(hooked)
-    with other_laptop.start("abort", "-i", hook_inventory, "--confirm", "lab") as process:
-        process.until("volumes.undo acting")
-        process.kill()
-    truth.expire_heartbeat(hooked)
-    resumed = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
-    assert resumed.code == 0, resumed
-    for master in MASTERS:
-        undone = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/undone"]).splitlines()
-        assert undone == [f"abort of {run} on {master.name}"]
-    assert truth.value_digests(hooked, f"{PREFIX}configmaps/") == before
-    assert truth.leftovers(hooked) == []
 
 
 def assert_missing_hook_is_detected_before_any_change(

@@ -106,9 +106,10 @@ def test_master_that_was_restored_alone_joins_again(scene: Scene, operator: Oper
     operator.assert_recovered()
 
 
-def test_damaged_member_joins_again(real: RealCluster, operator: Operator) -> None:
-    real.damage_database("master-2")
-    operator.check_until("join", "On master-2, etcd's database /var/lib/etcd/member/snap/db is damaged")
+def test_damaged_leader_joins_again(real: RealCluster, operator: Operator) -> None:
+    leader = real.leader()
+    real.damage_database(leader)
+    operator.check_until("join", f"On {leader}, etcd's database /var/lib/etcd/member/snap/db is damaged")
     operator.write()
     operator.run_next()
     operator.assert_recovered()

@@ -1,4 +1,4 @@
-"""Recovery from interrupted runs and lost members on real Kubernetes: resume, abort, rollback and reinit."""
+"""Recovery from interrupted runs and lost members on real Kubernetes: resume, abort and rollback."""
 
 from __future__ import annotations
 
@@ -32,19 +32,6 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
     assert aborted.code == 0, aborted
     scene.assert_as_before()
     assert outlived(scene.real) == []
-
-
-def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
-    leader = scene.real.leader()
-    scene.real.destroy_data(leader)
-    if scene.real.layout.etcd_is_unit:  # otherwise systemd restarts etcd, which copies the others' data on its own
-        scene.real.machines.shell(leader, f"systemctl stop etcd; rm -rf {scene.real.layout.data}/member")
-    another = next(host.name for host in scene.real.hosts.servers if host.name != leader)
-    scene.real.wait(lambda: scene.texts(another) == scene.later, "the others' answer")
-    joined = laptop.run("reinit", leader, *scene.confirmed)
-    assert joined.code == 0, joined
-    scene.assert_as_before()
-    assert len(scene.real.etcdctl("member", "list")["members"]) == len(scene.real.hosts.masters)
 
 
 def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop) -> None:

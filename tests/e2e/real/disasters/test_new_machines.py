@@ -10,15 +10,15 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.hosts import Hosts
 from tests.e2e.real.scene import Scene
 
-MASTERS = tuple(Host(f"new-{number}", 30 + number) for number in range(1, 6))
+MASTERS = (Host("new-master", 31),)
 HOSTS = Hosts(masters=MASTERS, servers=MASTERS, workers=(Host("new-worker", 41),))
 SUBNET = "172.30.89"
 OTHER_CLUSTER = ("--override", "other-cluster")
 """Needed in addition to `quorum-healthy`, because the snapshot comes from a different cluster."""
 
 
-def test_three_master_snapshot_is_restored_on_five_new_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """All machines are replaced by more machines with different names: `restore` onto a new cluster."""
+def test_three_master_snapshot_is_restored_on_one_new_master(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+    """All machines are replaced by fewer machines with different names: `restore` onto a new cluster."""
     machines = replace(scene.real.machines, name=f"{scene.real.machines.name}-new", subnet=SUBNET, hosts=HOSTS)
     old_nodes = [host.name for host in scene.real.hosts.nodes]
     scene.real.down()

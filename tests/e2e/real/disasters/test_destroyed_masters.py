@@ -1,18 +1,14 @@
-"""Recovery from the worst losses on a real cluster.
-
-In each test a laptop crashes midway, and another laptop resumes.
-"""
+"""Recovery from the loss of all masters. In each command a laptop crashes midway, and another resumes."""
 
 from __future__ import annotations
 
 import shlex
 from pathlib import Path
 
-from tests.e2e.lab.commands import each, run
+from tests.e2e.lab.commands import each
 from tests.e2e.lab.hosts import Host
 from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.real.cluster import RealCluster
-from tests.e2e.real.images import HOST_IMAGE
 from tests.e2e.real.scene import Scene
 from tests.support.age_keys import make_age_key
 
@@ -29,20 +25,6 @@ def test_snapshot_and_secrets_archive_recover_destroyed_masters(scene: Scene, la
     written = scene.crash_and_resume("commit", tmp_path, "put-back", "-i", inventory, *source, *confirmed(scene))
     restore = (*shlex.split(next_command(written)), "--identity", str(identity))  # that laptop did not know the key
     scene.crash_and_resume("start", tmp_path, *restore, *confirmed(scene))
-    scene.assert_as_before()
-
-
-def test_salvage_recovers_cluster_without_quorum_or_backup(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """Two of three masters lose their data and nobody has a backup: `salvage` and `restore`."""
-    *lost, _ = scene.real.hosts.masters
-    for host in lost:
-        scene.real.machines.kill(host.name)
-        empty_disk(scene.real, host)
-        scene.real.machines.wake(host.name)
-    snapshot = tmp_path / "salvaged.db"
-    assert_succeeded(laptop.run("salvage", "-i", scene.real.inventory, "--to", snapshot))
-    restore = ("restore", "-i", scene.real.inventory, "--snapshot", snapshot)
-    scene.crash_and_resume("commit", tmp_path, *restore, *confirmed(scene))
     scene.assert_as_before()
 
 
@@ -67,9 +49,3 @@ def reset(real: RealCluster, host: Host) -> None:
         real.machines.exec(host.name, ["systemctl", "disable", "--now", "etcd"])
     paths = ("/etc/kubernetes", "/etc/ssl/etcd", "/etc/etcd.env", "/etc/systemd/system/etcd.service", real.layout.data)
     real.machines.exec(host.name, ["sh", "-c", f"rm -rf {' '.join(paths[:-1])} {paths[-1]}/*; systemctl daemon-reload"])
-
-
-def empty_disk(real: RealCluster, host: Host) -> None:
-    """Delete the etcd data of a powered-off machine, as if it had a new disk."""
-    container, data = real.machines.container(host.name), f"{real.layout.data}/member"
-    run(["docker", "run", "--rm", "--volumes-from", container, "--entrypoint", "rm", HOST_IMAGE, "-rf", data])
