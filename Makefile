@@ -132,7 +132,7 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 .PHONY: e2e-full full-other-linux full-loopback full-lab full-kubeadm full-kublr full-external-etcd
 e2e-full:
 	@sh tests/e2e/prepare.sh full
-	@sh .ci/stages e2e-images full-other-linux full-loopback full-lab full-kublr full-external-etcd full-kubeadm
+	@sh .ci/stages e2e-images full-lab full-kubeadm full-kublr full-external-etcd full-loopback full-other-linux
 
 full-other-linux: programs
 	.venv/bin/python -m tests.e2e.other_linux make demo test
