@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from orchestrator import __version__
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.runs.journal import FileJournal, read_journal
 from orchestrator.app.restore.saved_plan import read_plan
@@ -43,6 +44,10 @@ def test_public_surface_only_grows():
     promised, offered = this_build.recorded(FOLDER.glob("*/surface.txt")), this_build.surface()
     assert sorted(promised - offered) == [], "users' scripts depend on these"
     assert sorted(offered - promised) == [], "run: make record-release"
+
+
+def test_changelog_begins_with_the_version_that_a_clone_installs():
+    assert (this_build.ROOT / "CHANGELOG.md").read_text().startswith(f"# Changelog\n\n## {__version__}\n")
 
 
 def test_later_releases_will_recognise_these_scripts():
