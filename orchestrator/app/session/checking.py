@@ -67,7 +67,7 @@ async def run_preflight(
     left_out = [host.name for host in cluster.inventory.left_out]
     observation = await cluster.observe(all_must_answer=all_must_answer, optional=left_out)
     presumed_lost = [name for name in left_out if name in cluster.connections.silent]
-    cluster.presumed_lost.update(presumed_lost)
+    cluster.presumed_lost |= frozenset(presumed_lost)
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method)
     findings += tuple(map(presumed_lost_finding, presumed_lost))

@@ -48,6 +48,7 @@ class Cluster:
         late: The masters that `resume --late` skips temporarily. They are not contacted, and catch up afterwards.
         log_in: Opens connections to further hosts, given whether the command needs them.
         presumed_lost: The left-out masters for which the checks did not wait. A run does, before its first change.
+            Unlike the connections, this is not shared with a copy, which may leave out other masters.
         started_s: When the command started, on the monotonic clock.
         was_unclaimed: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
             reserved any of them or was keeping their services stopped.
@@ -67,7 +68,7 @@ class Cluster:
     stream: Callable[[str, Command, int], AsyncIterator[bytes]] | None = None
     late: frozenset[str] = frozenset()
     log_in: Callable[[Sequence[str], bool], Awaitable[Connections]] | None = None
-    presumed_lost: set[str] = field(default_factory=set)
+    presumed_lost: frozenset[str] = frozenset()
     started_s: float = 0.0
     was_unclaimed: bool = False
     inventory_path: str = ""
