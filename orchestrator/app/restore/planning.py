@@ -39,7 +39,7 @@ from orchestrator.core.plans.summary import (
 from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.errors import RefusedError, UsageError
+from orchestrator.errors import Change, RefusedError, UsageError, suggest_variant
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
 
@@ -67,8 +67,7 @@ class PlanRequest:
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
     overrides, take_over = request.overrides, request.take_over
-    # An agent would keep the lost masters in the member list, where a minority has no quorum.
-    needs_manual = source.salvage_losses and len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
+    needs_manual = source.salvage_losses and _needs_manual_strategy(cluster)
     strategy_name = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
     uploaded_tool = describe_tool(request.tool) if request.tool else None
     scan = scan_snapshot(cluster, source.path, overrides)
@@ -79,7 +78,13 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         cluster, scan.facts, overrides, method, backup_metadata=source.metadata, nodes=scan.nodes
     )
     await refuse_open_run(cluster, preflight.observation, take_over)
-    refuse_blocked(preflight.findings, {"snapshot": source.address, "at": source.point, "salvage": None})
+    choices: dict[str, Change] = {"snapshot": source.address, "at": source.point, "salvage": None}
+    try:
+        refuse_blocked(preflight.findings, choices)
+    except RefusedError as error:
+        if strategy_name == "aided" and _needs_manual_strategy(cluster):
+            error.next_step = error.next_step or suggest_variant("plan", strategy="manual", **choices)
+        raise
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     (relay, wals), costing, findings = await asyncio.gather(
@@ -100,6 +105,11 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     fields["wal_hint"] = "" if has_used_wal else describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
+
+
+def _needs_manual_strategy(cluster: Cluster) -> bool:
+    """An agent would keep the lost masters in the member list, where a minority has no quorum."""
+    return 0 < len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
 
 
 async def _explain_outage(cluster: Cluster, preflight: PreflightResult, snapshot: str) -> tuple[Finding, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -60,7 +61,8 @@ def test_single_restored_master_rejects_old_member_until_it_joins(scene: Scene) 
     each(MASTERS[1:], lambda master: lab.kill(master.name))
     without_lost = [word for master in MASTERS[1:] for word in ("--without", master.name, "--destroyed", master.name)]
     aided = scene.laptop.run(*scene.restore, *without_lost)
-    assert (aided.code, "--strategy manual" in aided.error) == (3, True), aided
+    assert (aided.code, "--strategy manual" in aided.next_step) == (3, True), aided
+    scene.laptop.json(*shlex.split(aided.next_step)[1:])
     restored = scene.laptop.run(*scene.restore, *without_lost, *MANUAL, "--json")
     proof = proof_of(restored)
 
