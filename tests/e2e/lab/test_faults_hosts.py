@@ -25,12 +25,8 @@ for file in /proc/[0-9]*/cmdline; do
 done
 true"""
 """Restart sshd, and kill all sessions of the old one."""
-KILL_CONTAINERS = """for it in /proc/[0-9]*; do
-    read -r name <"$it/comm" || continue
-    case $name in etcd | python3 | containerd-shim*) kill -9 "${it#/proc/}" ;; esac
-done 2>/dev/null
-true"""
-"""Kill the processes in the containers, and the shims that would restart them."""
+KILL_DOCKERD = "docker kill $(docker ps -qf name=apiserver); kill -KILL $(cat /run/docker.pid)"
+"""etcd outlives dockerd. The API server's stand-in must not: only Docker could identify it, as its name differs."""
 PEERS = tuple(master.name for master in MASTERS if master.name != VICTIM)
 
 
@@ -215,14 +211,10 @@ def test_restore_survives_interference(scene: Scene, pausing: Path) -> None:
 
     with scene.start_until(f"{VICTIM} stop.hold done", *scene.resuming()) as process:
         process.kill()
-        lab.exec(VICTIM, ["sh", "-c", "kill -KILL $(cat /run/docker.pid)"])
+        lab.exec(VICTIM, ["sh", "-c", KILL_DOCKERD])
     flip = f"printf x | dd of={STATE}/{run}/snapshot.db bs=1 seek=40000 conv=notrunc 2>/dev/null"
     lab.exec(VICTIM, ["sh", "-c", flip])
     halted = scene.resume("-v")
-    # Containers may outlive dockerd. Only Docker could identify the API server stand-in, whose process name differs.
-    if f"{VICTIM}: port 6443 still listens" in halted.err:
-        lab.exec(VICTIM, ["sh", "-c", KILL_CONTAINERS])
-        halted = scene.resume("-v")
     assert (halted.code, "--volumes-done" in halted.next_step) == (10, True), halted
     assert f"{VICTIM} commit.mend acting" in halted.err
 

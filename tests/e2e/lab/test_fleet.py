@@ -34,3 +34,11 @@ def test_live_cluster_is_checked_and_backed_up(
             assert ended.code == 0, ended
             assert [cluster["verdict"] for cluster in json.loads(ended.out)["clusters"]] == ["good"]
     assert len(list(tmp_path.glob("backups/*.db"))) == 1
+
+
+def test_check_describes_a_blocker(laptop: Laptop, inventory: Callable[..., Path], tmp_path: Path) -> None:
+    blocked = inventory(lambda document: document["policies"].pop("volumes"))
+    fleet = tmp_path / "fleet.yml"
+    fleet.write_text(f"format: 1\nclusters: [{{inventories: [{blocked.name}]}}]\n")
+    ended = laptop.run("fleet", "check", fleet, "--json")
+    assert ended.code and "`policies.volumes` is not set" in ended.out, ended
