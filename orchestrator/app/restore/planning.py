@@ -108,7 +108,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
 
 
 def _needs_manual_strategy(cluster: Cluster) -> bool:
-    """An agent would keep the lost masters in the member list, where a minority has no quorum."""
+    # An agent would keep the lost masters in the member list, where a minority has no quorum.
     return 0 < len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
 
 
