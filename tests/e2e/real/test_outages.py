@@ -28,12 +28,12 @@ class Operator:
     written: set[str] = field(default_factory=set)
     report: dict[str, Any] = field(default_factory=dict)
 
-    def write(self) -> None:
-        """Create an object. A try can fail while the members elect a leader."""
+    def write(self, host: str = "") -> None:
+        """Create an object through one API server. A try can fail while the members elect a leader."""
 
         def is_acknowledged() -> bool:
             name = f"outage-{uuid4()}"
-            self.real.kubectl("create", "configmap", name)
+            self.real.kubectl("create", "configmap", name, host=host)
             self.written.add(f"default/{name}")
             return True
 
@@ -110,7 +110,7 @@ def test_damaged_leader_joins_again(real: RealCluster, operator: Operator) -> No
     leader = real.leader()
     real.damage_database(leader)
     operator.check_until("join", f"On {leader}, etcd's database /var/lib/etcd/member/snap/db is damaged")
-    operator.write()
+    operator.write(next(host.name for host in real.hosts.servers if host.name != leader))
     operator.run_next()
     operator.assert_recovered()
 
