@@ -127,6 +127,7 @@ def test_lost_quorum_returns_with_the_kubelets(real: RealCluster, operator: Oper
 
 
 def test_unmounted_audit_policy_is_named(real: RealCluster, operator: Operator) -> None:
+    real.machines.exec("master-3", ["cp", mishaps.API_MANIFEST, "/root/original"])
     mishaps.add_audit_policy(real, "master-3")
     operator.check_until("repair", f"On master-3, {mishaps.AUDIT_POLICY} exists on the host, but is not mounted")
     operator.write()
@@ -134,3 +135,7 @@ def test_unmounted_audit_policy_is_named(real: RealCluster, operator: Operator) 
     assert "--audit-policy-file" in operator.run_next()
     mishaps.mount_audit_policy(real, "master-3")
     operator.assert_recovered()
+
+    # A later join would rightly refuse a flag that only this master has.
+    real.machines.exec("master-3", ["mv", "/root/original", mishaps.API_MANIFEST])
+    real.wait(lambda: not real.machines.succeeds("master-3", ["pgrep", "-f", mishaps.AUDIT_POLICY]), "the old flags")
