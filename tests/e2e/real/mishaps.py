@@ -59,11 +59,8 @@ def add_audit_policy(real: RealCluster, host: str) -> None:
     policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "None"}]}
     real.machines.write(host, AUDIT_POLICY, yaml.safe_dump(policy))
     pod = yaml.safe_load(real.machines.read(host, API_MANIFEST))
-    spec = pod["spec"]
-    (container,) = spec["containers"]
+    (container,) = pod["spec"]["containers"]
     container["command"].append(f"--audit-policy-file={AUDIT_POLICY}")
-    for entries in (spec["volumes"], container["volumeMounts"]):  # a cluster that is reused already has the volume
-        entries[:] = [entry for entry in entries if entry["name"] != "audit"]
     real.machines.write(host, API_MANIFEST, yaml.safe_dump(pod))
 
 
