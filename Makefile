@@ -154,7 +154,7 @@ full-external-etcd: $(VENV_READY)
 	LAYOUT=hybrid $(PYTEST) $(SLOWEST) tests/e2e/real/test_round_trip.py
 
 # Set KUBERNETES=newest to run these on the newest Kubernetes and etcd, which Go needs a quarter of an hour to build.
-# The round trip is left to full-external-etcd, and to CI's story.
+# test_round_trip.py runs in full-external-etcd instead.
 full-kubeadm: $(VENV_READY)
 	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/test_*.py tests/e2e/real/disasters \
 		--deselect tests/e2e/real/test_round_trip.py
