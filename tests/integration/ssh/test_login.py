@@ -7,7 +7,7 @@ import shlex
 import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 from itertools import accumulate
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -176,6 +176,30 @@ async def test_unfit_certificate_falls_back_to_the_plain_key_as_in_ssh(
                 assert await echo_hello(remote) == "hello\n"
 
 
+@asynccontextmanager
+async def never_hanging_up(server: Sshd) -> AsyncIterator[Sshd]:
+    """Yield the server behind a relay that leaves it to the client to close the connection.
+
+    asyncssh handles the server's offer in a task. If the end of the stream arrives with the offer,
+    it reports only "Connection lost".
+    """
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(ConnectionError):
+            while data := await reader.read(65536):
+                writer.write(data)
+
+    async def relay(from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
+        from_server, to_server = await asyncio.open_connection(server.address, server.port)
+        with closing(to_client), closing(to_server):
+            await asyncio.gather(copy(from_client, to_server), copy(from_server, to_client))
+
+    relayed = Sshd(server.directory, free_port())
+    relayed.write_known_hosts()
+    async with await asyncio.start_server(relay, relayed.address, relayed.port):
+        yield relayed
+
+
 @pytest.mark.parametrize(
     ("option", "ours", "theirs"),
     [("KexAlgorithms", "ecdh-sha2-nistp256", "curve25519-sha256"), ("Ciphers", "aes128-ctr", "aes256-ctr")],
@@ -187,7 +211,8 @@ async def test_lack_of_a_shared_algorithm_is_named(
     server.stop()
     server.start()
     (tmp_path / "config").write_text(f"{option} {ours}\n")
-    output = await connection_failure(host(server, config=str(tmp_path / "config")))
+    async with never_hanging_up(server) as relayed:
+        output = await connection_failure(host(relayed, config=str(tmp_path / "config")))
     assert f"algorithm is shared: the host offers {theirs}; extend {option}" in output.detail
 
 
