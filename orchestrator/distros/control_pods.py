@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Controllers, move_manifests_script, service_name
+from orchestrator.core.hosts.flags import input_files
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
@@ -57,9 +58,7 @@ class StaticPodControlPlane:
         return manifest_names(facts.pods, *CONTROLLERS, ControlPlaneComponent.API_SERVER)
 
     def config_paths(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
-        referenced = (
-            path for pod in facts.pods if pod.component for path in host_files.input_files_in_flags(pod.flags)
-        )
+        referenced = (path for pod in facts.pods if pod.component for path in input_files(pod.flags))
         return (*referenced, *host_files.kubelet_paths(host, service_name(host.units.kubelet)))
 
     def start_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:

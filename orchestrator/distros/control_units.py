@@ -10,13 +10,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Controllers, service_name
+from orchestrator.core.hosts.flags import MAX_FLAGS, extract_flags, input_files
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import printed_version
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
-from orchestrator.distros.settings import build_api_server_facts, extract_flags
+from orchestrator.distros.settings import build_api_server_facts
 from orchestrator.distros.static_pods import with_static_pods
 from orchestrator.distros.unit import read_service
 
@@ -36,8 +38,13 @@ class SystemdControlPlane:
         argv, api_flags, unit = service.argv, extract_flags(service.argv), service_name(host.units.api_server)
         server = common.with_port(build_api_server_facts(api_flags), dict(api_flags).get("secure-port", ""))
         missing = common.missing_unit_findings(host, host_facts, unit) if host.role is Role.API else ()
-        api = replace(server, is_installed=common.has_usable_unit(host_facts, unit))
-        referenced_files = (*host_facts.referenced_files, *service.files, *host_files.input_files_in_flags(api_flags))
+        api = replace(
+            server,
+            is_installed=common.has_usable_unit(host_facts, unit),
+            flags=api_flags[:MAX_FLAGS],
+            version=printed_version(facts.get("api_program_version", "")),
+        )
+        referenced_files = (*host_facts.referenced_files, *service.files, *input_files(api_flags))
         return replace(
             host_facts,
             api=api,

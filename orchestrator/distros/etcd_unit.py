@@ -17,6 +17,7 @@ from dataclasses import asdict, replace
 
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.flags import extract_flags
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
@@ -36,7 +37,6 @@ from orchestrator.distros.settings import (
     certificate_path_mapper,
     data_directory,
     environment_settings,
-    extract_flags,
     flag_settings,
     read_configuration,
 )

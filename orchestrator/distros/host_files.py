@@ -12,13 +12,6 @@ from collections.abc import Iterable, Iterator
 from orchestrator.core.hosts.distro import MEMBER_ROLES, Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.settings import FlagPairs
-
-INPUT_FILE_FLAG_SUFFIXES = (
-    *("cert-file", "key-file", "ca-file", "certfile", "keyfile", "cafile", "config-file", "policy-file", "auth-file"),
-    *("kubeconfig", "-config", "-certificate", "-key"),
-)
-"""Suffixes of the flags that name an input file (Kubernetes, command line references)."""
 
 KUBERNETES_DIR = "/etc/kubernetes"
 KUBELET_DIR = "/var/lib/kubelet"
@@ -59,12 +52,6 @@ def member_tls_paths(facts: HostFacts) -> tuple[str, ...]:
     etcd = facts.member.config
     all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
     return tuple(path for tls in all_tls for path in (tls.ca, tls.cert, tls.key))
-
-
-def input_files_in_flags(flag_pairs: FlagPairs) -> tuple[str, ...]:
-    return tuple(
-        value for name, value in flag_pairs if value.startswith("/") and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
-    )
 
 
 def with_cluster_directories(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:

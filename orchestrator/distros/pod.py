@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from orchestrator.core.hosts.flags import FlagPairs, extract_flags
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.distros.command import (
     SHELLS,
@@ -27,14 +28,7 @@ from orchestrator.distros.command import (
     started_executables,
 )
 from orchestrator.distros.host_yaml import read_documents
-from orchestrator.distros.settings import (
-    FlagPairs,
-    SettingsError,
-    environment_settings,
-    extract_flags,
-    flag_settings,
-    read_configuration,
-)
+from orchestrator.distros.settings import SettingsError, environment_settings, flag_settings, read_configuration
 
 ManifestError = SettingsError
 """The error for a manifest that is invalid, or that lacks something that a restore needs."""

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import zip_longest
+from collections.abc import Callable, Iterable, Mapping
+from itertools import islice
 from types import MappingProxyType
 from typing import Any
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.etcd_config import DEFAULT_QUOTA_BYTES, NO_QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.network import is_address, url_ports
 from orchestrator.core.text import to_int
@@ -36,37 +37,11 @@ USED_ETCD_SETTINGS = (
 )
 """All settings of etcd that a restore uses."""
 
-_SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-client-cert-auth", "peer-auto-tls")
-"""Boolean flags, which never take the next word as their value (Go, package flag).
-
-They are listed because a manifest may start etcd from a shell script. There the next word may be `;` or `>log`, which
-would otherwise be read as the flag's value.
-"""
-
 _WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
-
-FlagPairs = tuple[tuple[str, str], ...]
-"""The name, without dashes, and the value of each flag on a command line."""
 
 
 class SettingsError(ValueError):
     """The configuration lacks a setting that a restore needs; the message says what is missing and in which file."""
-
-
-def extract_flags(words: Sequence[str]) -> FlagPairs:
-    """Return the names and values of a command line's flags, in order.
-
-    A flag may occur more than once. A flag without a value has the value `true`.
-    """
-    pairs = []
-    for word, following in zip_longest(words, words[1:], fillvalue=""):
-        if word.startswith("-"):
-            name, equals, value = word.lstrip("-").partition("=")
-            if not equals:
-                is_switch = name in _SWITCHES or following[:1] in ("", "-")
-                value = "true" if is_switch else following
-            pairs.append((name, value))
-    return tuple(pairs)
 
 
 def flag_settings(flag_pairs: FlagPairs) -> dict[str, str]:
@@ -140,12 +115,18 @@ def build_etcd_config(
             *(f"--{name}={settings[name]}" for name in _JOIN_SETTINGS if settings.get(name)),
             *(f"--{name}={certificate(settings.get(name, ''))}" for name in peer_files),
         ),
+        settings=settings_on_host(settings, on_host),
         other_peer_urls=tuple(other_peer_urls),
         client_ports=client_ports(settings),
         server_files=tuple(
             _tls(settings, prefix, certificate, as_client=False) for prefix in prefixes_with_client_cert
         ),
     )
+
+
+def settings_on_host(settings: Mapping[str, str], on_host: Callable[[str], str]) -> FlagPairs:
+    """Return etcd's settings as flags, with their paths translated to paths on the host."""
+    return tuple((name, on_host(value)) for name, value in islice(settings.items(), MAX_FLAGS))
 
 
 def build_api_server_facts(flag_pairs: FlagPairs, on_host: Callable[[str], str] = str) -> ApiServerFacts:

@@ -13,20 +13,18 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 
+from orchestrator.core.hosts.flags import MAX_FLAGS, input_files
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.network import url_ports
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import printable
-from orchestrator.distros.host_files import INPUT_FILE_FLAG_SUFFIXES
-from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
-from orchestrator.distros.settings import client_ports, data_directory
+from orchestrator.distros.pod import Container, ManifestError, parse_pod
+from orchestrator.distros.settings import client_ports, data_directory, settings_on_host
 
 _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
 """Limits on the number and size of manifests. `lib/facts/pod_facts.sh` applies them too, but a faulty host may not."""
-_MAX_FLAGS = 500
-"""The limit on a container's flags. kube-apiserver has about 200."""
 
 
 def manifest_texts(facts: Mapping[str, str]) -> dict[str, str]:
@@ -56,7 +54,7 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     pods, findings = [], [_unread_finding(host, path) for path in unread]
     for path, text in manifest_texts(facts).items():
         try:
-            pods.append(_static_pod(path, parse_pod(text, path), etcd_config_texts(facts)))
+            pods.append(read_static_pod(path, text, etcd_config_texts(facts)))
         except ManifestError as error:
             findings.append(_ignored_finding(host, str(error)))
     pods, etcd_findings = choose_etcd(host, pods)
@@ -73,31 +71,45 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     return effective, (*findings, *_check_duplicates(host, effective), *_check_port_conflicts(host, effective))
 
 
-def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
-    """Summarize a parsed pod. Raises ManifestError."""
-    main_containers = [container for container in pod.containers if container.component] or list(pod.containers)
-    if main_containers and len(main_containers[0].flags) > _MAX_FLAGS:
-        raise ManifestError(f"{path} has more than {_MAX_FLAGS} flags")
-    settings: dict[str, str] = {}
-    if pod.component is ControlPlaneComponent.ETCD:
-        with suppress(ManifestError):  # `read_member` reports it
-            settings = main_containers[0].effective_settings(files, path)
-    return StaticPod(
-        client_ports=client_ports(settings),
-        data=main_containers[0].to_host_path(data_directory(settings, main_containers[0].working_directory))
-        if settings
-        else "",
+def read_static_pod(path: str, text: str, files: Mapping[str, str] | None = None) -> StaticPod:
+    """Summarize a manifest. ``files`` has the text of etcd's configuration files, by path. Raises ManifestError."""
+    pod = parse_pod(text, path)
+    summary = StaticPod(
         path=path,
         component=pod.component,
         name=pod.name,
         namespace=pod.namespace,
-        container=main_containers[0].name if main_containers else "",
         images=tuple(container.image for container in pod.containers),
-        flags=tuple((name, main_containers[0].to_host_path(value)) for name, value in main_containers[0].flags)
-        if main_containers
-        else (),
-        files=tuple(dict.fromkeys((*pod.required, *(_input_files(main_containers[0]) if main_containers else ())))),
+        files=pod.required,
         ports=frozenset(port for container in pod.containers for port in container.ports),
+        text=text,
+    )
+    if not pod.containers:
+        return summary
+    main = next((container for container in pod.containers if container.component), pod.containers[0])
+    if len(main.flags) > MAX_FLAGS:
+        raise ManifestError(f"{path} has more than {MAX_FLAGS} flags")
+    summary = replace(
+        summary,
+        container=main.name,
+        image=main.image,
+        flags=tuple((name, main.to_host_path(value)) for name, value in main.flags),
+        files=tuple(dict.fromkeys((*pod.required, *_input_files(main)))),
+    )
+    if pod.component is ControlPlaneComponent.ETCD:
+        with suppress(ManifestError):  # `read_member` reports it
+            return _with_etcd_settings(summary, main, main.effective_settings(files or {}, path))
+    return summary
+
+
+def _with_etcd_settings(pod: StaticPod, container: Container, settings: Mapping[str, str]) -> StaticPod:
+    if not settings:
+        return pod
+    return replace(
+        pod,
+        client_ports=client_ports(settings),
+        data=container.to_host_path(data_directory(settings, container.working_directory)),
+        etcd_settings=settings_on_host(settings, container.to_host_path),
     )
 
 
@@ -106,13 +118,8 @@ def _input_files(container: Container) -> Iterator[str]:
 
     Yield nothing for etcd, whose files are checked separately.
     """
-    for name, value in container.flags if container.component is not ControlPlaneComponent.ETCD else ():
-        if (
-            value.startswith("/")
-            and name.endswith(INPUT_FILE_FLAG_SUFFIXES)
-            and (host_path := container.mounted_host_path(value))
-        ):
-            yield host_path
+    if container.component is not ControlPlaneComponent.ETCD:
+        yield from filter(None, map(container.mounted_host_path, input_files(container.flags)))
 
 
 def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:

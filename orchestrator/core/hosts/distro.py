@@ -22,7 +22,7 @@ from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_un
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
 from orchestrator.core.hosts.queries import client_values, peer_values
-from orchestrator.core.hosts.start_requirements import format_requirements, qualified_image_name
+from orchestrator.core.hosts.start_requirements import format_requirements, hash_lines, qualified_image_name
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.script_header import ScriptValues
@@ -224,6 +224,9 @@ class Distro:
         lines = [format_requirements(facts.pods)] if facts.pods else []
         lines += [f"login {path}" for path in kubeconfig_candidates(host, facts) if facts.api.is_installed]
         lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
+        lines += hash_lines(facts.api.flags)
+        if etcd and etcd.settings:
+            lines += hash_lines(etcd.settings)
         # If kubelet's runtime is down, treat it as hung, so that its images count as unknown and not as missing.
         runtime = runtime_unit(host, facts)
         is_down = facts.machine.runtimes.get(service_name(runtime), "active") not in ("active", "not-found")

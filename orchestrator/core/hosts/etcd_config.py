@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.text import to_int
 
 DEFAULT_QUOTA_BYTES = 2 << 30
@@ -51,6 +52,7 @@ class EtcdConfig:
         checks_peers: Whether the member compares its data with its peers' at startup, before it responds to them.
         other_peer_urls: The member's peer URLs after ``peer_url``.
         server_files: The member's server certificates and keys, if it has separate certificates for acting as a client.
+        settings: All of its settings, as flags.
     """
 
     member: str
@@ -79,6 +81,7 @@ class EtcdConfig:
     other_peer_urls: tuple[str, ...] = ()
     client_ports: frozenset[int] = frozenset()
     server_files: tuple[Tls, ...] = ()
+    settings: FlagPairs | None = field(default=None, repr=False, compare=False)
 
     @property
     def peer_urls(self) -> str:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcd_tools import RestoreTool
+from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.kubelet import Kubelet, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.finding import Finding
@@ -36,6 +37,8 @@ class ApiServerFacts:
         encryption: The path of its encryption configuration.
         etcd_overrides: The resources that it stores in another etcd, as `GROUP/RESOURCE#URL;URL`.
         api_flags: The flags that determine which APIs it serves.
+        flags: All of its flags, if it is a unit. A pod's are in ``HostFacts.pods``.
+        version: The version of its program, if it is a unit.
     """
 
     port: int = 6443
@@ -48,6 +51,8 @@ class ApiServerFacts:
     etcd_servers: tuple[str, ...] = ()
     etcd_overrides: tuple[str, ...] = ()
     api_flags: tuple[str, ...] = ()
+    flags: FlagPairs = field(default=(), repr=False, compare=False)
+    version: str = ""
 
     @property
     def shared_files(self) -> tuple[str, ...]:
@@ -285,6 +290,14 @@ class MemberFacts:
         if self.live:
             return self.live.version
         return self.installed or versions.image_version(self.config.image if self.config else "")
+
+    @property
+    def starting_version(self) -> str:
+        """The version with which the member starts the next time. The one that runs may predate a changed manifest."""
+        tagged = versions.image_version(self.config.image) if self.config else ""
+        if tagged.startswith("3."):  # a vendor's image may be tagged with the vendor's own version
+            return tagged
+        return self.installed or self.version
 
     @property
     def cluster_id(self) -> str:

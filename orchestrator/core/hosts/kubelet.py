@@ -5,9 +5,10 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
+from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
 
 DOCKER = "docker"
@@ -29,6 +30,8 @@ class Kubelet:
         certified_name: The Node name in kubelet's client certificate.
         configured_name: The value of `--hostname-override`.
         certificate: kubelet's client certificate. Its ``path`` is the path of kubelet's kubeconfig.
+        version: The version of the program that its unit starts, such as `1.34.3`.
+        flags: The flags of the running kubelet; None if it does not run.
     """
 
     running_on: tuple[str, ...] = ()
@@ -37,6 +40,8 @@ class Kubelet:
     certified_name: str = ""
     configured_name: str = ""
     certificate: Certificate | None = None
+    version: str = ""
+    flags: FlagPairs | None = field(default=None, repr=False)
 
     @property
     def runtime(self) -> str:
@@ -60,7 +65,15 @@ def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
         certified_name=node_name(subject[1]) if subject else "",
         configured_name=node_name(facts.get("kubelet_name", "")),
         certificate=next(iter(parse_certificates(facts.get("kubelet_certificate", ""), 1)), None),
+        version=printed_version(facts.get("kubelet_version", "")),
+        flags=extract_flags(facts.get("kubelet_arguments", "").splitlines()[:MAX_FLAGS]) or None,
     )
+
+
+def printed_version(text: str) -> str:
+    """Return the numbers in a version such as `Kubernetes v1.34.3-eks-1`; empty if the text has none."""
+    match = re.search(r"\bv([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})", text)
+    return match[1] if match else ""
 
 
 def node_name(text: str) -> str:
@@ -107,6 +120,9 @@ class StaticPod:
         client_ports: For etcd, its client ports, if they can be read.
         data: For etcd, its data directory, if it can be read.
         container: The name of the container that ``flags`` belong to.
+        image: That container's image.
+        etcd_settings: For etcd, its flags together with its variables or configuration file, if they can be read.
+        text: The manifest, which may contain secrets.
     """
 
     path: str
@@ -114,12 +130,15 @@ class StaticPod:
     name: str = ""
     namespace: str = ""
     images: tuple[str, ...] = ()
-    flags: tuple[tuple[str, str], ...] = ()
+    flags: FlagPairs = ()
     ports: frozenset[int] = frozenset()
     files: tuple[str, ...] = ()
     client_ports: frozenset[int] = frozenset()
     data: str = ""
     container: str = ""
+    image: str = ""
+    etcd_settings: FlagPairs | None = field(default=None, repr=False)
+    text: str = field(default="", repr=False, compare=False)
 
     @property
     def file(self) -> str:

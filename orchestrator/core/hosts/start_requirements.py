@@ -6,6 +6,7 @@ import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.flags import FlagPairs, input_files
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, parse_certificates
 
@@ -27,9 +28,14 @@ def format_requirements(pods: Iterable[StaticPod]) -> str:
             continue
         lines += [f"file {path}" for path in pod.files]
         lines += [f"image {image} {qualified_image_name(image)}" for image in pod.images]
+        lines += hash_lines(pod.etcd_settings or pod.flags)
         if pod.component is not ControlPlaneComponent.ETCD:
             lines += _certificate_lines(pod)
     return "\n".join(dict.fromkeys(lines))
+
+
+def hash_lines(flags: FlagPairs) -> list[str]:
+    return [f"hash {path}" for path in input_files(flags)]
 
 
 def _certificate_lines(pod: StaticPod) -> Iterator[str]:
@@ -80,6 +86,7 @@ def read_start_requirements(facts: Mapping[str, str]) -> StartRequirements:
     servers = [
         line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_MAX_REQUIREMENTS]
     ]
+    hashes = [line.partition("  ")[::2] for line in facts.get("file_hashes", "").splitlines()[:_MAX_REQUIREMENTS]]
     return StartRequirements(
         certificates=parse_certificates(facts.get("needed_certificates", ""), _MAX_REQUIREMENTS),
         missing_files=tuple(name for kind, name in missing if kind == "file"),
@@ -87,4 +94,5 @@ def read_start_requirements(facts: Mapping[str, str]) -> StartRequirements:
         missing_images=tuple(name for kind, name in missing if kind == "image"),
         servers=tuple(servers),
         logins=tuple(logins),
+        hashes={path: sha256 for sha256, path in hashes},
     )

@@ -10,6 +10,7 @@
 {% include "host/lib/facts/node_facts.sh" %}
 {% include "host/lib/facts/pod_facts.sh" %}
 {% include "host/lib/facts/unit_facts.sh" %}
+{% include "host/lib/facts/unit_version.sh" %}
 {% include "host/lib/facts/archiver_facts.sh" %}
 {% include "host/lib/facts/side_by_side.sh" %}
 configuration_facts() {
@@ -31,6 +32,8 @@ configuration_facts() {
 }
 runtime_facts() {
     node_facts
+    if [ -n "$kubelet" ]; then fact kubelet_version unit_version "$kubelet" kubelet; fi
+    if [ -n "$api_unit" ]; then fact api_program_version unit_version "$api_unit" kube-apiserver; fi
     if [ -n "$agent" ]; then
         fact seeders find_seeders
         agent_facts "$@"

@@ -1,8 +1,14 @@
 {% include "host/lib/kubernetes/certificate.sh" %}
 {% include "host/lib/kubernetes/kubeconfig.sh" %}
-# kubelet_facts UNIT: reports kubelet's runtime and Node name. Only the settings named here leave the host.
+# kubelet_facts UNIT: reports kubelet's arguments, runtime and Node name. Its environment never leaves the host.
 kubelet_facts() {
-    settings=$(kubelet_settings "$1")
+    kubelet_words=$(running_kubelet)
+    fact kubelet_arguments printf %s "$kubelet_words"
+    if [ -n "$kubelet_words" ]; then
+        settings=$(printf %s "$kubelet_words" | tr '\n' ' ')
+    else
+        settings=$(kubelet_unit_settings "$1")
+    fi
     [ -n "$settings" ] || return 0
     kubelet_flags | {
         read_kubelet_flags
@@ -24,15 +30,17 @@ kubelet_certificate_facts() {
         fact kubelet_subject x509 "$kubeconfig" "$pem" -subject
     fi
 }
-# kubelet_settings UNIT: prints the command line of the running kubelet, or else its unit and environment files.
+# running_kubelet: prints the command line of the running kubelet, with one word on each line.
 # A kubelet in another network namespace belongs to a different cluster, which runs in containers on this host.
-kubelet_settings() {
+running_kubelet() {
     # shellcheck disable=SC2013 # these paths contain no spaces
     for comm in $(grep -lsx kubelet /proc/[0-9]*/comm); do
         if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then # Compare /proc/PID/ns/net with our own.
-            tr '\0' ' ' 2>/dev/null <"${comm%/comm}/cmdline" && return
+            tr '\0' '\n' 2>/dev/null <"${comm%/comm}/cmdline" && return
         fi
     done
+}
+kubelet_unit_settings() { # UNIT: prints the unit's command and environment.
     unit_text=$(systemctl show --property=ExecStart,Environment,EnvironmentFiles -- "$1" 2>/dev/null)
     echo "$unit_text"
     # Print each environment file without its comments.

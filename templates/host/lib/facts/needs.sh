@@ -7,9 +7,11 @@
 #   certificate PATH   the certificate must be valid, if it exists
 #   kubeconfig PATH    its client certificate, embedded or referenced, must be valid
 #   image NAME FULL    a container runtime must have the image under one of these names
+#   hash PATH          the file's sha256 is reported
 #   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
 needs_facts() {
     echo "$needs" | fact missing_needs missing_needs
+    echo "$needs" | fact file_hashes file_hashes
     if command -v openssl >/dev/null; then
         echo "$needs" | fact needed_certificates needed_certificates
     fi
@@ -39,6 +41,13 @@ missing_needs() {
             ;;
         esac
     done
+}
+file_hashes() {
+    set --
+    while read -r kind need; do
+        if [ "$kind" = hash ] && [ -f "$need" ]; then set -- "$@" "$need"; fi
+    done
+    if [ "$#" != 0 ]; then sha256sum "$@" 2>/dev/null; fi
 }
 needed_certificates() {
     while read -r kind need _; do

@@ -1,0 +1,34 @@
+"""Word the result of a comparison of settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from orchestrator.core.model.settings import Aspect, Difference
+from orchestrator.core.text import join_names
+
+_PLURALS = {Aspect.VERSION: "version", Aspect.IMAGE: "image", Aspect.FLAG: "flags", Aspect.FILE: "files"}
+
+
+def describe_difference(difference: Difference, first: str, second: str) -> str:
+    """Describe a difference. ``first`` and ``second`` place its sides, as `on master-1` or `in the snapshot` do."""
+    component = difference.component
+    if difference.aspect in (Aspect.VERSION, Aspect.IMAGE):
+        return f"{component} is {difference.first} {first}, but {difference.second} {second}"
+    if difference.aspect is Aspect.FILE:
+        return f"{difference.first} ({component} --{difference.flag}) has other content {first} than {second}"
+    if difference.second is None:
+        return f"{component} has --{difference.flag}={difference.first} {first}, but not {second}"
+    if difference.first is None:
+        return f"{component} has --{difference.flag}={difference.second} {second}, but not {first}"
+    if difference.first == difference.second:  # they differ in a secret
+        return f"{component} has another --{difference.flag} {first} than {second}"
+    return f"{component} has --{difference.flag}={difference.first} {first}, but {difference.second} {second}"
+
+
+def describe_uncompared(uncompared: Iterable[tuple[str, Aspect]]) -> str:
+    """List what was not compared, as in `the version of kubelet; the flags of etcd, kubelet`."""
+    components: dict[Aspect, list[str]] = {aspect: [] for aspect in Aspect}
+    for component, aspect in dict.fromkeys(uncompared):
+        components[aspect].append(component)
+    return "; ".join(f"the {_PLURALS[aspect]} of {join_names(names)}" for aspect, names in components.items() if names)

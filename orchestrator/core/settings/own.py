@@ -1,0 +1,59 @@
+"""What rightly differs between the masters of a cluster: their names, addresses and own certificates.
+
+Source: the command line references of Kubernetes and etcd, and kubeadm's app/phases/{controlplane,etcd,kubelet}.
+"""
+
+from __future__ import annotations
+
+import re
+
+from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, Settings
+
+_OWN_FLAGS = {
+    # etcd reads its `initial-cluster` flags only when it has no data. They list the members of the day it joined.
+    ETCD: ("name", "initial-cluster", "initial-cluster-state", "initial-cluster-token"),
+    # kubelet reads labels and taints only when it creates its Node.
+    KUBELET: ("hostname-override", "node-ip", "provider-id", "node-labels", "register-with-taints"),
+}
+_OWN_FILE_FLAG = re.compile(
+    r"(peer-|tls-|proxy-)?(client-|private-)?(cert|key)-file|etcd-(cert|key)file|kubelet-client-.*|tls-sni-cert-key"
+    r"|.*kubeconfig|config-file"
+)
+_NAMING_FLAGS = ((API_SERVER, "advertise-address"), (ETCD, "name"), (KUBELET, "hostname-override"))
+_SHARED_NAMES = frozenset(("", "localhost", "127.0.0.1", "::1", "0.0.0.0", "::"))  # noqa: S104 - only compared with
+_URL_HOST = re.compile(r"//(?:\[([^\]]*)\]|([^:/,]*))")
+_PLACEHOLDER = "\0"
+
+
+def is_own_flag(component: str, flag: str) -> bool:
+    """Return whether a master may have any value for this flag, or none."""
+    return flag in _OWN_FLAGS.get(component, ())
+
+
+def names_own_file(component: str, flag: str) -> bool:
+    """Return whether each master has its own content in the flag's file, as it has in a serving certificate."""
+    return component == KUBELET or _OWN_FILE_FLAG.fullmatch(flag) is not None
+
+
+def own_names(settings: Settings) -> list[str]:
+    """Return a master's names and addresses, the longest first. They include those that it advertises behind NAT."""
+    names = set(settings.own_names)
+    for component, flag in _NAMING_FLAGS:
+        names.update(settings.component(component).values(flag))
+    for urls in settings.component(ETCD).values("initial-advertise-peer-urls"):
+        names.update(bracketed or plain for bracketed, plain in _URL_HOST.findall(urls))
+    return sorted(names - _SHARED_NAMES, key=lambda name: (-len(name), name))
+
+
+def replace_name(text: str, name: str, replacement: str) -> str:
+    """Replace a host's name or address, but not the `10.0.0.1` in `10.0.0.12`."""
+    if name not in text:
+        return text
+    return re.sub(rf"(?<![0-9A-Za-z]){re.escape(name)}(?![0-9A-Za-z])", lambda _: replacement, text)
+
+
+def without_names(text: str, names: list[str]) -> str:
+    """Return a flag's value with one placeholder for any of these names."""
+    for name in names:
+        text = replace_name(text, name, _PLACEHOLDER)
+    return text
