@@ -17,6 +17,7 @@ OVERRIDABLE = (
     "kubeadm-config",
     "kubeadm-preflight",
     "kubelet-down",
+    "kubernetes-version",
     "member-healthy",
     "member-refuses",
     "missing-file",

@@ -1,7 +1,8 @@
-"""Parse YAML that was read from a host, in bounded time and memory, whatever the text contains."""
+"""Parse a host's YAML in bounded time and memory, whatever the text contains, and write YAML for a host."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -64,3 +65,21 @@ def _check_document_sizes(text: str) -> Iterator[None]:
             raise InvalidValueError("it is too large, or its anchors repeat too much")
         if len(open_collections) > _MAX_DEPTH:
             raise InvalidValueError(f"its nesting depth is more than {_MAX_DEPTH}")
+
+
+class _Dumper(yaml.SafeDumper):
+    """Also quotes the texts that only Kubernetes' parser takes for something else, such as `y` and `1e3`."""
+
+    def represent_data(self, data: Any) -> yaml.Node:
+        if isinstance(data, str) and re.fullmatch(r"[yYnN]|[-+]?[0-9.][0-9a-fA-FoOxX_.+-]*", data):
+            return self.represent_scalar("tag:yaml.org,2002:str", data, style='"')
+        node: yaml.Node = super().represent_data(data)
+        return node
+
+
+def write_document(document: Any) -> str:
+    """Return YAML with each flag on one line. Equal documents give equal texts. Raises ValueError."""
+    try:
+        return yaml.dump(document, Dumper=_Dumper, width=_MAX_SIZE)
+    except (yaml.YAMLError, RecursionError) as error:
+        raise InvalidValueError("it cannot be written as YAML") from error

@@ -2,7 +2,8 @@
 
 The field numbers are from ``generated.proto`` in these directories below staging/src/k8s.io in kubernetes/kubernetes:
 apimachinery/pkg/runtime (Unknown, TypeMeta), apimachinery/pkg/apis/meta/v1 (ObjectMeta, MicroTime), api/coordination/v1
-(Lease, LeaseSpec), api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress). A field's number never changes there.
+(Lease, LeaseSpec), api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress, NodeSystemInfo).
+A field's number never changes there.
 """
 
 from contextlib import suppress
@@ -64,6 +65,7 @@ class Node:
     address: str = ""
     is_control_plane: bool = False
     managed_by: str = ""
+    kubelet_version: str = ""
 
 
 def read_lease(value: bytes) -> Lease:
@@ -90,6 +92,7 @@ def read_node(value: bytes) -> Node:
         address=_first(status, _ADDRESSES, "InternalIP", _ADDRESS),
         is_control_plane=any(label in _CONTROL_PLANE for label in get_map_keys(get_message(node, METADATA), _LABELS)),
         managed_by="/".join(filter(None, (_annotation(node, key) for key in _CLUSTER_API))),
+        kubelet_version=get_text(status, Field(7, "nodeInfo"), Field(7, "kubeletVersion")),
     )
 
 

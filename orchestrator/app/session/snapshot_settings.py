@@ -1,0 +1,69 @@
+"""Collect the control plane's settings during the one pass over a snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.distros.host_yaml import write_document
+from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.etcd.live import read_value
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION, read_mirror_pod
+from orchestrator.kubernetes.nodes import Node, read_node
+
+_SYSTEM_PODS = b"/pods/kube-system/"
+_NODES = b"/minions/"
+_COMPONENT_WORDS = (b"apiserver", b"controller-manager", b"scheduler", b"etcd")
+"""Some installers give every worker a static pod, such as a proxy. Those are not worth decoding."""
+
+
+class SettingsReader:
+    """Receives a snapshot's live keys."""
+
+    def __init__(self) -> None:
+        self._pods: dict[str, list[StaticPod]] = {}
+        self._nodes: dict[str, Node] = {}
+        self._encrypted: dict[bytes, memoryview] = {}
+
+    def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
+        if _SYSTEM_PODS not in user_key and _NODES not in user_key:
+            return
+        value = read_value(pair)
+        if value.startswith(ENCRYPTED_PREFIX):
+            self._encrypted[user_key] = pair
+        else:
+            self.add_value(user_key, value)
+
+    def add_value(self, key: bytes, value: bytes) -> None:
+        """Take a Node or a pod. One that cannot be read is left out, so its settings count as not compared."""
+        with suppress(ObjectError, ValueError):
+            if _NODES in key:
+                node = read_node(value)
+                self._nodes[node.name] = node
+            elif MIRROR_ANNOTATION.encode() in value and any(word in value for word in _COMPONENT_WORDS):
+                self._add_pod(value)
+
+    def _add_pod(self, value: bytes) -> None:
+        if mirror := read_mirror_pod(read_schema().decode(value).value):
+            pod = read_static_pod("", write_document(mirror.manifest))
+            if pod.component:
+                self._pods.setdefault(mirror.node, []).append(pod)
+
+    @property
+    def needs_keys(self) -> bool:
+        """Whether pods or Nodes are encrypted at rest."""
+        return bool(self._encrypted)
+
+    def decrypt_with(self, decrypt: Callable[[bytes, bytes], bytes]) -> None:
+        """Take the encrypted objects too. ``decrypt`` gets a key and its value, and may raise ObjectError."""
+        while self._encrypted:
+            key, pair = self._encrypted.popitem()
+            with suppress(ObjectError):
+                self.add_value(key, decrypt(key, read_value(pair)))
+
+    def result(self) -> SnapshotSettings:
+        return SnapshotSettings({node: tuple(pods) for node, pods in self._pods.items()}, dict(self._nodes))

@@ -1,0 +1,45 @@
+"""The settings that a snapshot records: the static pods in its mirror pods, and kubelet's version in its Nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from orchestrator.core.hosts.kubelet import StaticPod, printed_version
+from orchestrator.core.settings.value import API_SERVER, KUBELET, ComponentSettings, Settings, pod_settings
+from orchestrator.etcd.versions import split_version
+from orchestrator.kubernetes.nodes import Node
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotSettings:
+    """The settings of every master in a snapshot, by the name of its Node.
+
+    Attributes:
+        pods: The control plane's pods. Their ``text`` is a manifest that was derived from the mirror pod.
+    """
+
+    pods: Mapping[str, tuple[StaticPod, ...]] = field(default_factory=dict)
+    nodes: Mapping[str, Node] = field(default_factory=dict)
+
+    def of_node(self, name: str) -> Settings:
+        components = pod_settings(self.pods.get(name, ()))
+        own_names = {name}
+        if node := self.nodes.get(name):
+            components[KUBELET] = ComponentSettings(version=printed_version(node.kubelet_version))
+            own_names.add(node.address)
+        return Settings(components, own_names=frozenset(own_names))
+
+    def versions_of(self, component: str) -> tuple[str, ...]:
+        """Return the component's versions, the oldest first. There are several in the middle of an upgrade."""
+        return sorted_versions(self.of_node(name).component(component).version for name in {*self.pods, *self.nodes})
+
+    @property
+    def kubernetes_versions(self) -> tuple[str, ...]:
+        """The versions of the API servers; empty if they were no static pods."""
+        return self.versions_of(API_SERVER)
+
+
+def sorted_versions(versions: Iterable[str]) -> tuple[str, ...]:
+    """Return each known version once, the oldest first."""
+    return tuple(sorted(set(versions) - {""}, key=lambda version: split_version(version) or ()))
