@@ -11,6 +11,7 @@ from orchestrator.cli import options
 
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
+WithSettings = Annotated[bool, typer.Option("--with-settings", help="Also put back the manifests, to undo an upgrade.")]
 
 
 @commands.command()
@@ -59,6 +60,7 @@ def plan(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
+    with_settings: WithSettings = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -105,7 +107,7 @@ def plan(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings)
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
         inventory,
@@ -127,6 +129,7 @@ def restore(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
+    with_settings: WithSettings = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -168,7 +171,7 @@ def restore(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings)
     request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity), dry_run)
     session = Session(
         inventory,

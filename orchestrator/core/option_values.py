@@ -17,6 +17,7 @@ OVERRIDABLE = (
     "kubeadm-config",
     "kubeadm-preflight",
     "kubelet-down",
+    "kubelet-newer",
     "kubernetes-version",
     "member-healthy",
     "member-refuses",

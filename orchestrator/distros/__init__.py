@@ -19,6 +19,10 @@ KUBLR = Distro(
     new_master_instructions="let Kublr set up the machine first",
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
+    settings_instructions=(
+        "Kublr's agent writes the manifests: give the masters the agent and the cluster specification of the "
+        "snapshot's time first"
+    ),
 )
 KUBEADM = Distro(
     PodOrUnitEtcd(),
@@ -32,5 +36,6 @@ SYSTEMD = Distro(
     new_master_instructions=(
         "install etcd there first, with its unit, its certificates and an `initial-cluster` that lists it"
     ),
+    settings_instructions="the units run installed programs: install the snapshot's versions and flags first",
 )
 DISTROS = {"kublr": KUBLR, "kubeadm": KUBEADM, "systemd": SYSTEMD}

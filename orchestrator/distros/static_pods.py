@@ -6,6 +6,8 @@ follows links, and skips directories and files that are not pods. Source: Kubern
 
 from __future__ import annotations
 
+import hashlib
+import json
 import posixpath
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,7 +22,7 @@ from orchestrator.core.hosts.network import url_ports
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import printable
-from orchestrator.distros.pod import Container, ManifestError, parse_pod
+from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory, settings_on_host
 
 _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
@@ -82,6 +84,7 @@ def read_static_pod(path: str, text: str, files: Mapping[str, str] | None = None
         images=tuple(container.image for container in pod.containers),
         files=pod.required,
         ports=frozenset(port for container in pod.containers for port in container.ports),
+        containers_sha256=_containers_sha256(pod),
         text=text,
     )
     if not pod.containers:
@@ -100,6 +103,11 @@ def read_static_pod(path: str, text: str, files: Mapping[str, str] | None = None
         with suppress(ManifestError):  # `read_member` reports it
             return _with_etcd_settings(summary, main, main.effective_settings(files or {}, path))
     return summary
+
+
+def _containers_sha256(pod: Pod) -> str:
+    parts = [(each.image, each.words, each.environment, each.volumes) for each in pod.containers]
+    return hashlib.sha256(json.dumps(parts, sort_keys=True).encode()).hexdigest()
 
 
 def _with_etcd_settings(pod: StaticPod, container: Container, settings: Mapping[str, str]) -> StaticPod:

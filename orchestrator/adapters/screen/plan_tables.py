@@ -20,10 +20,12 @@ from orchestrator.adapters.screen.layout import (
 )
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
+from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report import plan as render
 from orchestrator.core.report import steps as step_words
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, object_change_lines
+from orchestrator.core.report.settings import differences_by_hosts, settings_lines
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import printable
 
@@ -52,6 +54,8 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_phase_titles(console, plan)
     if preview.verbose > 1:
         _print_scripts(console, plan)
+    if plan.settings and plan.snapshot:
+        _print_settings(console, plan, plan.settings)
     if plan.findings:
         print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)
@@ -60,6 +64,9 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_cost(console, plan.cost, resource_costs)
     print_heading(console, render.plan_headline(plan))
     print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
+    if preview.settings_step and (command := preview.render(preview.settings_step)):
+        print_text(console, "The versions stay as they are. To return to the snapshot's versions too:", "")
+        print_next_command(console, command, " " * 6)
     if saving_command and not next_command:  # a prompt follows
         print_next_command(console, saving_command, "to lose less: ")
     elif saving_command:
@@ -68,6 +75,16 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         print_text(console, "restores only the snapshot, as shown above", " " * 6)
     elif next_command:
         print_next_command(console, next_command)
+
+
+def _print_settings(console: Console, plan: Plan, settings: PlannedSettings) -> None:
+    print_heading(
+        console, "Settings that differ from the snapshot's" if settings.differences else "Settings: no difference found"
+    )
+    for hosts, differences in differences_by_hosts(settings).items():
+        print_text(console, printable(f"on {render.describe_hosts(plan, hosts)}:"), "  ")
+        print_columns(console, [("-", printable(text)) for text in differences], indent=2)
+    print_labelled(console, tuple((label, printable(text)) for label, text in settings_lines(settings)))
 
 
 def _print_phases(console: Console, plan: Plan, verbose: int) -> None:

@@ -38,7 +38,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     """Check the cluster, and the snapshot if there is one. An unreachable master is a finding."""
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster = await session.cluster(needs=())
-    scan = scan_snapshot(cluster, source.path, request.overrides) if source else None
+    scan = await scan_snapshot(cluster, source.path, request.overrides) if source else None
     preflight = await checking.run_preflight(
         cluster,
         scan.facts if scan else None,
@@ -46,6 +46,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         checking.restore_method(checking.resolve_strategy(cluster, ""), None, request.take_over),
         backup_metadata=source.metadata if source else b"",
         nodes=scan.nodes if scan else None,
+        settings=scan.settings if scan else None,
         all_must_answer=False,
     )
     observation = preflight.observation

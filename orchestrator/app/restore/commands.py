@@ -8,6 +8,7 @@ from pathlib import Path
 
 from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
+from orchestrator.app.restore.settings import planned_manifests
 from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
@@ -33,6 +34,10 @@ class PreviewRequest:
         if self.runbook and isinstance(self.plan.snapshot, SnapshotRequest) and self.plan.snapshot.replay:
             raise UsageError(
                 "--runbook does not work with --at: write a snapshot with `snapshot replay`, and plan from that file"
+            )
+        if self.runbook and self.plan.with_settings:
+            raise UsageError(
+                "--runbook does not work with --with-settings: manifests may contain secrets, so no page has them"
             )
 
 
@@ -95,6 +100,7 @@ class ApplyRequest:
 
 async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
-    await refuse_stale_plan(cluster, request.plan)
+    manifests = await planned_manifests(request.plan, session, request.options.identity)
+    await refuse_stale_plan(cluster, request.plan, manifests)
     await _confirm_restore(session, request.plan)
     return await run_plan(cluster, request.plan, Attempt(request.options))

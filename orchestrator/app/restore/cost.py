@@ -13,6 +13,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.app.session.local_snapshot import reading_progress
+from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
 from orchestrator.core.cost.comparison import (
     KeyComparison,
     count_objects,
@@ -27,12 +28,12 @@ from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
-from orchestrator.kubernetes.nodes import NodesReader
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,19 +66,27 @@ class SnapshotScan:
     index: KeyIndex
     keys: Keyspace
     nodes: NodeAddresses
+    settings: SnapshotSettings
 
 
-def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
+async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
     """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
-    reader, index, nodes = ContentsReader(), KeyIndex(), NodesReader()
+    reader = ContentsReader()
+    index = KeyIndex()
+    settings_reader = SettingsReader()
     with reading_progress(path, cluster.reporter) as progress:
-        snapshot = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
+        snapshot = open_snapshot(
+            path, reader, index, settings_reader, allow_unhashed="unhashed" in overrides, progress=progress
+        )
     contents = reader.result()
-    addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes.nodes}
-    managed_by = tuple(sorted({node.managed_by for node in nodes.nodes if node.managed_by}))
+    await decrypt_settings(settings_reader, cluster)
+    settings = settings_reader.result(snapshot.facts.cluster_version or "")
+    nodes = settings.nodes.values()
+    addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
+    managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
     facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
-    return SnapshotScan(facts, contents, index, snapshot.keys, addresses)
+    return SnapshotScan(facts, contents, index, snapshot.keys, addresses, settings)
 
 
 async def compute_cost(

@@ -12,6 +12,7 @@ from orchestrator.adapters.tool_version import tool_version
 from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
 from orchestrator.app.restore.relay_links import discover_links_and_wals
+from orchestrator.app.restore.settings import find_old_settings
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -20,12 +21,15 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
+from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.snapshot import check_other_machines
-from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
+from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -38,10 +42,14 @@ from orchestrator.core.plans.summary import (
 )
 from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.errors import Change, RefusedError, UsageError, suggest_variant
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
+
+_CURED_BY_SETTINGS = ("kubernetes-version", "newer-version", "refused-version", "missing-image", "tool")
+"""The blockers that may come from having other versions than the snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +62,7 @@ class PlanRequest:
         tool: A local etcdutl binary to upload.
         take_over: The id of an unfinished run that this restore replaces.
         lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
+        with_settings: Whether the control plane's manifests go back together with the data.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -62,6 +71,7 @@ class PlanRequest:
     tool: Path | None = None
     take_over: str = ""
     lists_objects: bool = False
+    with_settings: bool = False
 
 
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
@@ -70,13 +80,11 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     needs_manual = source.salvage_losses and _needs_manual_strategy(cluster)
     strategy_name = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
     uploaded_tool = describe_tool(request.tool) if request.tool else None
-    scan = scan_snapshot(cluster, source.path, overrides)
+    scan = await scan_snapshot(cluster, source.path, overrides)
     _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     method = restore_method(strategy_name, uploaded_tool, take_over)
-    preflight = await run_preflight(
-        cluster, scan.facts, overrides, method, backup_metadata=source.metadata, nodes=scan.nodes
-    )
+    preflight, settings = await _check(request, source, scan, method, cluster)
     await refuse_open_run(cluster, preflight.observation, take_over)
     choices: dict[str, Change] = {"snapshot": source.address, "at": source.point, "salvage": None}
     try:
@@ -84,6 +92,10 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     except RefusedError as error:
         if strategy_name == "aided" and _needs_manual_strategy(cluster):
             error.next_step = error.next_step or suggest_variant("plan", strategy="manual", **choices)
+        if settings.offers_restore and any(
+            finding.name in _CURED_BY_SETTINGS for finding in blockers(preflight.findings)
+        ):
+            error.next_step = suggest_variant("plan", with_settings=True, **choices)
         raise
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
@@ -95,16 +107,43 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     if source.salvage_losses:  # those say it more exactly
         findings = tuple(finding for finding in findings if finding.name != "no-quorum")
     preflight = replace(preflight, findings=findings)
-    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
+    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay, settings)
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
     live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
     has_used_wal = source.replay or source.salvage_losses
-    fields["wal_hint"] = "" if has_used_wal else describe_roll_forward(scan.facts, wals, live_revision)
+    undoes_upgrade = settings.versions_differ or settings.are_restored  # the end of the WAL lies after the upgrade
+    if not has_used_wal and not undoes_upgrade:
+        fields["wal_hint"] = describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
+
+
+async def _check(
+    request: PlanRequest, source: ReadableSnapshot, scan: SnapshotScan, method: RestoreMethod, cluster: Cluster
+) -> tuple[PreflightResult, PlannedSettings]:
+    """Run the checks on the hosts as they will be when the restore starts them."""
+    old = None
+    if request.with_settings:
+        old = await find_old_settings(cluster, scan.settings, source.address, request.snapshot.identity)
+    with cluster.assuming(old.texts if old else {}):
+        preflight = await run_preflight(
+            cluster,
+            scan.facts,
+            request.overrides,
+            method,
+            backup_metadata=source.metadata,
+            nodes=scan.nodes,
+            settings=scan.settings,
+        )
+    facts_by_host = preflight.observation.facts_by_host
+    if old is None:
+        return preflight, compare_with_snapshot(scan.settings, cluster.inventory, facts_by_host, cluster.distro)
+    own_findings = old.check(scan.settings, cluster.inventory, facts_by_host)
+    findings = (*preflight.findings, *(apply_overrides(finding, request.overrides) for finding in own_findings))
+    return replace(preflight, findings=sort_findings(findings)), old.planned(scan.settings, cluster, facts_by_host)
 
 
 def _needs_manual_strategy(cluster: Cluster) -> bool:
@@ -137,6 +176,7 @@ def _plan_restore(
     strategy: StrategyName,
     tool: ToolFile | None,
     relay: Relay,
+    settings: PlannedSettings,
 ) -> Plan:
     inventory, facts_by_host, run = cluster.inventory, preflight.observation.facts_by_host, new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
@@ -149,7 +189,9 @@ def _plan_restore(
         PlanKind.RESTORE,
         run,
         facts_by_host,
-        RestorePlanner(inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay).phases(),
+        RestorePlanner(
+            inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay, settings.manifests
+        ).phases(),
         estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=source.origin, relay=relay),
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
@@ -157,6 +199,7 @@ def _plan_restore(
         bump=bump,
         members=members,
         relay=relay,
+        settings=settings,
         snapshot=scan.facts,
         snapshot_path=source.address,
         replay=source.replay,

@@ -7,6 +7,7 @@ from pathlib import Path
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
+from orchestrator.app.restore.settings import ManifestTexts
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
@@ -15,14 +16,15 @@ from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.runs.choices import restore_choices
+from orchestrator.core.settings.old_manifests import manifests_sha256
 from orchestrator.core.text import printable
 from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external
 from orchestrator.formats import FormatError, NewerFormatError
 from orchestrator.frozen import canonical_json
 
 
-async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
-    """Check that a saved plan is still valid for the cluster.
+async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTexts | None = None) -> None:
+    """Check that a saved plan, which puts back ``manifests``, is still valid for the cluster.
 
     Raises NotConfirmedError if the plan was already used, or if it depends on a fact that has changed. Raises
     RefusedError if a check blocks.
@@ -35,7 +37,8 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
     method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
-    preflight = await run_preflight(cluster, plan.snapshot, frozenset(plan.overrides), method)
+    with cluster.assuming(manifests or {}):
+        preflight = await run_preflight(cluster, plan.snapshot, frozenset(plan.overrides), method)
     for name, facts in preflight.observation.facts_by_host.items():
         if plan.run in facts.markers.attempts:
             raise NotConfirmedError(
@@ -44,12 +47,21 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan) -> None:
     refuse_claimed(preflight.observation, plan.undoes)
     refuse_blocked(preflight.findings, restore_choices(plan), plan.overrides)
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
+    changes += await _changed_manifests(cluster, plan)
     if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
         changes.append(reason)
     if changes:
         raise NotConfirmedError(
             f"the saved plan is stale, make a new one: {'; '.join(changes)}", _suggest_new_plan(plan)
         )
+
+
+async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
+    if plan.settings is None:
+        return []
+    planned = plan.settings.manifests_sha256
+    today = (await cluster.observe(planned, with_members=False)).facts_by_host
+    return [f"{host}: a manifest changed" for host, facts in today.items() if manifests_sha256(facts) != planned[host]]
 
 
 def _suggest_new_plan(plan: Plan) -> NextStep:

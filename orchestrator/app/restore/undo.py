@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.app.restore.put_back import plan_undo_put_back
+from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
 from orchestrator.app.runs.leftovers import find_leftovers
@@ -171,7 +172,9 @@ async def _plan_undo(
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     undone = loaded.plan
     _require_applicable(kind, loaded)
-    facts_by_host = await _observe_hosts(loaded.cluster, undone)
+    manifests = await returning_manifests(loaded.cluster, undone, kind)
+    with loaded.cluster.assuming(manifests):
+        facts_by_host = await _observe_hosts(loaded.cluster, undone)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     # Two competing runs may each have claimed some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
@@ -182,6 +185,7 @@ async def _plan_undo(
     )
     plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+        require_kept_manifests(loaded.cluster.inventory, undone, manifests)
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
         plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings))
     if kind is PlanKind.FINISH:

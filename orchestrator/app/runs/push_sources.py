@@ -14,6 +14,7 @@ from pathlib import Path
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.adapters.stores.file_type import is_readable_in_place
+from orchestrator.app.runs.manifests import PlannedManifests
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -48,14 +49,19 @@ class PushSources:
     _archive: dict[str, BytesSource] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _session: Session = field(init=False)
+    _manifests: PlannedManifests = field(init=False)
 
     def __post_init__(self) -> None:
         self._session = Session.on(self.cluster)
+        self._manifests = PlannedManifests(self.plan, self._session, self.snapshot, self.identity)
 
     async def open(self, push: Push) -> PushSource:
         """Return the source of a push. Raises UsageError or HaltedError if its bytes are not available."""
         if self.plan.kind is PlanKind.PUT_BACK:
             return await self._from_archive(push)
+        if change := self.plan.pushed_manifest(push):
+            async with self._lock:
+                return BytesSource((await self._manifests.text(change)).encode())
         if push.source_host and not (push.sha256 and self.snapshot):
             return await self._from_host(push)
         if self.plan.tool and push.sha256 == self.plan.tool.sha256:

@@ -22,12 +22,14 @@ from orchestrator.core.checks.cluster import (
 )
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.settings import check_snapshot_version
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
+from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import UsageError
@@ -51,12 +53,13 @@ async def run_preflight(
     *,
     backup_metadata: bytes = b"",
     nodes: NodeAddresses | None = None,
+    settings: SnapshotSettings | None = None,
     all_must_answer: bool = True,
 ) -> PreflightResult:
     """Gather facts from all hosts, and run every check for a restore.
 
     ``method`` says how the data will be restored, and defaults to the distribution's own strategy. ``backup_metadata``
-    is the content of the metadata file that is stored with the snapshot. ``nodes`` are the snapshot's Nodes.
+    is the content of the metadata file that is stored with the snapshot. ``nodes`` and ``settings`` are the snapshot's.
 
     An unreachable master raises OrchestratorError if ``all_must_answer`` is true, and is a finding otherwise.
     """
@@ -71,6 +74,9 @@ async def run_preflight(
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method)
     findings += tuple(map(presumed_lost_finding, presumed_lost))
+    if settings:
+        versions = check_snapshot_version(settings, cluster.inventory, observation.facts_by_host, cluster.distro)
+        findings += tuple(apply_overrides(finding, overrides) for finding in versions)
     if snapshot and backup_metadata.strip():
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.clock import SystemClock
@@ -145,6 +145,20 @@ class Cluster:
         }
         self.was_unclaimed = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
+
+    @contextmanager
+    def assuming(self, manifests: Mapping[str, Mapping[str, str]]) -> Iterator[None]:
+        """Make ``observe`` see the hosts as if they had these manifests, which are given by host and file name."""
+        distro = self.distro
+        known = self._known
+        if manifests:
+            self.distro = replace(distro, assumed_manifests=manifests)
+            self._known = KnownFacts({host: facts for host, facts in known.whole.items() if host not in manifests})
+        try:
+            yield
+        finally:
+            self.distro = distro
+            self._known = known
 
     async def observe_until_quorum(self, hosts: Collection[str]) -> Observation:
         """Gather facts, and do without a silent minority if a member has a quorum: it has every committed write."""

@@ -12,6 +12,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.transfer.relay import Relay
@@ -32,6 +33,7 @@ class OptionalPlanFields(TypedDict, total=False):
     relay: Relay | None
     snapshot: SnapshotFacts
     snapshot_path: str
+    settings: PlannedSettings
     replay: ReplayFacts | None
     inventory_path: str
     overrides: tuple[str, ...]

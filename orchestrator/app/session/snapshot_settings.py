@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.core.hosts.kubelet import StaticPod
@@ -14,6 +15,9 @@ from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION, read_mirror_pod
 from orchestrator.kubernetes.nodes import Node, read_node
+
+if TYPE_CHECKING:
+    from orchestrator.app.session.cluster import Cluster
 
 _SYSTEM_PODS = b"/pods/kube-system/"
 _NODES = b"/minions/"
@@ -59,11 +63,21 @@ class SettingsReader:
         return bool(self._encrypted)
 
     def decrypt_with(self, decrypt: Callable[[bytes, bytes], bytes]) -> None:
-        """Take the encrypted objects too. ``decrypt`` gets a key and its value, and may raise ObjectError."""
+        """Take the encrypted objects too. ``decrypt`` gets a value and its key, and may raise ObjectError."""
         while self._encrypted:
             key, pair = self._encrypted.popitem()
             with suppress(ObjectError):
-                self.add_value(key, decrypt(key, read_value(pair)))
+                self.add_value(key, decrypt(read_value(pair), key))
 
-    def result(self) -> SnapshotSettings:
-        return SnapshotSettings({node: tuple(pods) for node, pods in self._pods.items()}, dict(self._nodes))
+    def result(self, etcd_version: str = "") -> SnapshotSettings:
+        return SnapshotSettings(
+            {node: tuple(pods) for node, pods in self._pods.items()}, dict(self._nodes), etcd_version
+        )
+
+
+async def decrypt_settings(reader: SettingsReader, cluster: Cluster) -> None:
+    """Give the reader the masters' keys, in the rare cluster that encrypts pods or Nodes at rest."""
+    if reader.needs_keys:
+        from orchestrator.app.session.encryption_keys import collect_master_keys
+
+        reader.decrypt_with((await collect_master_keys(cluster)).decrypt)

@@ -145,7 +145,7 @@ def _tools_without_bump(
         facts = facts_by_host.get(host.name)
         if facts is None or facts.member.config is None:
             continue
-        etcd_version = facts.member.version
+        etcd_version = facts.member.starting_version
         tool = method.tool if method.brings_tool else best_tool(facts.member.tools, etcd_version)
         if tool and not can_bump(tool, etcd_version):
             tool_by_host[host.name] = tool.description

@@ -79,7 +79,7 @@ def _check_others_can_join(inventory: Inventory, facts: HostFacts) -> Iterator[F
 
 def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if there is no restore tool that is compatible with this master's etcd."""
-    version = facts.member.version
+    version = facts.member.starting_version
     if method.tool and not can_restore(method.tool, version):
         what = f"{method.tool.description} cannot restore for etcd {version}"
         yield block("tool", name, what, "name an etcdutl of etcd's version: --etcdutl FILE")

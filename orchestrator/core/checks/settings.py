@@ -1,14 +1,23 @@
-"""Check that the versions of Kubernetes fit the data, and each other.
+"""Check that the versions of Kubernetes fit the data and each other, and that `--with-settings` can go back.
 
 Source: Kubernetes documentation, "Version Skew Policy". Only minor versions matter.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.settings.old_manifests import sole_pod
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.settings.value import API_SERVER, KUBELET, host_settings
+from orchestrator.core.text import join_names, printable
 from orchestrator.etcd.versions import format_version, minor_version
+
+_EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
 
 
 def check_kubernetes_version(host: str, data_version: str, server_version: str, remedy: str = "") -> Iterator[Finding]:
@@ -30,3 +39,90 @@ def check_kubernetes_version(host: str, data_version: str, server_version: str, 
     remedy = remedy or f"install Kubernetes {format_version(data)} first"
     remedy += "; to take the risk: --override kubernetes-version"
     yield block("kubernetes-version", host, what, remedy, can_override=True)
+
+
+def check_snapshot_version(
+    snapshot: SnapshotSettings, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro
+) -> Iterator[Finding]:
+    """Check each API server against the Kubernetes that wrote the snapshot."""
+    remedy = distro.settings_instructions or "restore with --with-settings"
+    for host in inventory.hosts_to_stop:
+        server = _version(facts_by_host.get(host.name), API_SERVER)
+        recorded = snapshot.of_node(host.node).component(API_SERVER).version
+        if minor_version(recorded) == minor_version(server):
+            continue  # it has served this very data, if perhaps in the middle of an upgrade
+        if snapshot.kubernetes_versions:
+            yield from check_kubernetes_version(host.name, snapshot.kubernetes_versions[-1], server, remedy)
+        elif kubelets := snapshot.versions_of(KUBELET):
+            # Without mirror pods, all that is known is that no kubelet was newer than the API servers.
+            yield from _check_newer_kubelet_in_data(host.name, kubelets[-1], server)
+
+
+def _check_newer_kubelet_in_data(host: str, kubelet: str, server: str) -> Iterator[Finding]:
+    if _is_newer(kubelet, server):
+        yield from check_kubernetes_version(host, kubelet, server)
+
+
+def check_kubelet_versions(
+    snapshot: SnapshotSettings, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], server: str
+) -> Iterator[Finding]:
+    """Block each kubelet that is newer than ``server``, the oldest API server after `--with-settings`."""
+    unknown = set(snapshot.nodes) - {host.node for host in inventory.left_out}
+    for host in (*inventory.hosts_to_stop, *inventory.workers):
+        kubelet = _version(facts_by_host.get(host.name), KUBELET)
+        if kubelet and server:
+            unknown.discard(host.node)
+        elif host.role is Role.WORKER:
+            unknown.add(host.node)
+        if _is_newer(kubelet, server):
+            what = f"kubelet {kubelet} would be newer than the API server, {server}, which Kubernetes does not support"
+            remedy = f"install kubelet {server} there first; to do that afterwards: --override kubelet-newer"
+            yield block("kubelet-newer", host.name, what, remedy, can_override=True)
+    if unknown:
+        what = f"whether kubelet is newer than the API server on {printable(join_names(sorted(unknown)))}"
+        yield unchecked("kubelet-newer", "", what, "afterwards, compare the versions in `kubectl get nodes`")
+
+
+def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Block `--with-settings` if a pod of this host has no mirror pod, and may have had another version."""
+    mirrors = snapshot.pods.get(host.node, ())
+    missing = []
+    for component in (pod.component for pod in facts.pods if pod.component):
+        has_old_version = _version(facts, component) in snapshot.versions_of(component)
+        if not has_old_version and sole_pod(mirrors, component) is None:
+            missing.append(component)
+    if missing:
+        what = f"the snapshot has no readable mirror pod of {join_names(missing)} for the Node {host.node}"
+        yield block("old-settings", host.name, what, _EDIT_MANIFESTS)
+
+
+def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]:
+    """Block old manifests that would move etcd or the API server. A run stops and starts them at the same place."""
+    old = _places(restored)
+    for name, value in _places(today).items():
+        if old.get(name, value) != value:
+            what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
+            yield block("old-settings", today.host, printable(what), _EDIT_MANIFESTS)
+
+
+def _places(facts: HostFacts) -> dict[str, str]:
+    places = {}
+    if etcd := facts.member.config:
+        places["etcd's name"] = etcd.member
+        places["etcd's peer URL"] = etcd.peer_urls
+        places["etcd's client URL"] = etcd.client_url
+        places["etcd's data"] = etcd.member_path
+        places["etcd's WAL directory"] = etcd.wal_dir
+    if facts.api.is_installed:
+        places["the API server's port"] = str(facts.api.port)
+    return places
+
+
+def _version(facts: HostFacts | None, component: str) -> str:
+    return host_settings(facts).component(component).version if facts else ""
+
+
+def _is_newer(version: str, other: str) -> bool:
+    first = minor_version(version)
+    second = minor_version(other)
+    return first is not None and second is not None and first > second

@@ -11,6 +11,9 @@ from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.hosts.trust import Certificate
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
+from orchestrator.core.model.settings import Aspect, Difference
+from orchestrator.core.settings.compare import compare
+from orchestrator.core.settings.value import API_SERVER, Settings, host_settings
 from orchestrator.core.text import shell_line
 
 _RENEW_REMEDY = "renew them before the restore"
@@ -110,27 +113,35 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
 
     One API server would then reject credentials that another one accepts.
     """
-    hosts = [(host.name, facts) for host, facts in masters if facts.member.trust.files]
-    client_cas = {host: frozenset((facts.member.trust.files.get(facts.api.client_ca, ""),)) for host, facts in hosts}
-    keys = {
-        host: frozenset(facts.member.trust.files.get(path, "") for path in facts.api.service_account_keys)
-        for host, facts in hosts
-    }
+    settings = {host.name: host_settings(facts) for host, facts in masters if facts.needs.hashes}
+    servers = {host: found for host, found in settings.items() if API_SERVER in found.components}
     remedy = "find out which files are the cluster's, and copy them to all masters"
-    if groups := _describe_groups(client_cas):
+    if groups := _describe_groups(servers, ("client-ca-file",)):
         what = f"the masters' API servers have different client certificate authorities: {groups}"
         yield block("client-ca", "", what, remedy, can_override=True)
-    if groups := _describe_groups(keys):
+    if groups := _describe_groups(servers, ("service-account-key-file", "service-account-signing-key-file")):
         what = f"the masters' API servers have different service account keys: {groups}"
         yield block("service-account-keys", "", what, remedy, can_override=True)
 
 
-def _describe_groups(files: dict[str, frozenset[str]]) -> str:
-    """Describe the groups of hosts that have identical files, or return an empty string if all hosts agree.
+def _describe_groups(servers: Mapping[str, Settings], flags: Sequence[str]) -> str | None:
+    """Describe the groups of hosts whose API servers have the same files for these flags, unless all agree."""
+    groups: list[list[str]] = []
+    for host, settings in servers.items():
+        for group in groups:
+            differences = compare(servers[group[0]], settings).differences
+            if not any(_is_other_content(difference, flags) for difference in differences):
+                group.append(host)
+                break
+        else:
+            groups.append([host])
+    if len(groups) < 2:
+        return None
+    return " | ".join(", ".join(group) for group in groups)
 
-    ``files`` has the checksums of each host's files, by host name.
-    """
-    groups = [
-        ", ".join(host for host, checksums in files.items() if checksums == variant) for variant in set(files.values())
-    ]
-    return " | ".join(sorted(groups)) if len(groups) > 1 else ""
+
+def _is_other_content(difference: Difference, flags: Sequence[str]) -> bool:
+    """Another path alone does no harm."""
+    if difference.component != API_SERVER or difference.flag not in flags:
+        return False
+    return difference.aspect is Aspect.FILE or None in (difference.first, difference.second)

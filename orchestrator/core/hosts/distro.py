@@ -11,6 +11,7 @@ An agent is a vendor's service that manages etcd and can restore its data on req
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from types import MappingProxyType
@@ -166,6 +167,9 @@ class Distro:
         restart_ends_pods: Whether restarting a worker's services is expected to stop its containers, as restarting
             Docker does.
         renewal: The command that renews the control plane's certificates; empty if there is none.
+        settings_instructions: Why a restore cannot put the old settings back, and what the operator does instead. Empty
+            if a restore can.
+        assumed_manifests: Texts that the facts take for a host's manifests, by host and file name.
     """
 
     etcd: EtcdSetup
@@ -174,6 +178,8 @@ class Distro:
     default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
+    settings_instructions: str = ""
+    assumed_manifests: Mapping[str, Mapping[str, str]] = field(default_factory=dict, repr=False)
 
     @property
     def allows_separate_api_hosts(self) -> bool:
@@ -210,6 +216,7 @@ class Distro:
         host_facts = parse_host.read_basics(host, facts, clock_offset_s)
         if host.role is Role.WORKER:
             return replace(host_facts, restart_ends_pods=self.restart_ends_pods)
+        facts = _with_manifests(facts, host.paths.manifests, self.assumed_manifests.get(host.name, {}))
         host_facts = self.control.add_facts(host, host_facts, facts)
         host_facts = replace(host_facts, renewal=self.renewal if host_facts.pods else ())
         return self.etcd.add_facts(host, host_facts, facts) if host.role in MEMBER_ROLES else host_facts
@@ -279,13 +286,25 @@ class Distro:
         return move_manifests_script("start/admit.sh", host, run, *files) if files else None
 
 
-def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:
-    """Return a call of ``script``, which either moves the manifests out of kubelet's directory or moves them back.
+def _with_manifests(printed: Mapping[str, str], directory: str, texts: Mapping[str, str]) -> dict[str, str]:
+    """Return the output of the first query as it would be if kubelet's directory had these files."""
+    assumed = {f"static_pod_{file}": f"{posixpath.join(directory, file)}\n{text}" for file, text in texts.items()}
+    for name, value in printed.items():
+        path = value.partition("\n")[0]
+        is_replaced = name.startswith("static_pod_") and posixpath.basename(path) in texts
+        if not is_replaced:
+            assumed[name] = value
+    return assumed
 
-    In between, they are kept in a sibling directory whose name ends with ``run``, the id of the restore.
-    """
-    directory = host.paths.manifests
-    values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": manifests}
+
+def manifests_aside(host: Host, run: str) -> str:
+    """Return the directory beside kubelet's in which a run keeps the manifests while their pods must be down."""
+    return f"{host.paths.manifests}.kr-{run}"
+
+
+def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:
+    """Return a call of ``script``, which either moves the manifests out of kubelet's directory or moves them back."""
+    values = {"manifests": host.paths.manifests, "aside": manifests_aside(host, run), "files": manifests}
     return Script(file=script, values=values, timeout_s=timeouts.SMALL_WRITE_S)
 
 

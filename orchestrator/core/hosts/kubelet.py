@@ -122,6 +122,7 @@ class StaticPod:
         container: The name of the container that ``flags`` belong to.
         image: That container's image.
         etcd_settings: For etcd, its flags together with its variables or configuration file, if they can be read.
+        containers_sha256: A hash over each container's image, command, variables and mounts, however they are written.
         text: The manifest, which may contain secrets.
     """
 
@@ -138,6 +139,7 @@ class StaticPod:
     container: str = ""
     image: str = ""
     etcd_settings: FlagPairs | None = field(default=None, repr=False)
+    containers_sha256: str = field(default="", repr=False, compare=False)
     text: str = field(default="", repr=False, compare=False)
 
     @property

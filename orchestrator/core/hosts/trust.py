@@ -63,7 +63,7 @@ class StartRequirements:
         servers: Pairs of a kubeconfig's path and an API server URL in that kubeconfig.
         logins: Whether each kubeconfig can be used to log in to the API server, as pairs of its path and its problem.
             The problem is an empty string if the kubeconfig works.
-        hashes: The sha256 of each file that a flag names and that can be read, by path.
+        hashes: The sha256 of each file that a flag names, by path; `missing` if the host lacks the file.
     """
 
     certificates: tuple[Certificate, ...] = ()

@@ -21,6 +21,7 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
@@ -30,11 +31,12 @@ from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
-PLAN_FORMAT = 3
+PLAN_FORMAT = 4
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
+Format 4 adds ``settings``. An older release must not undo such a run, because it would leave the manifests behind.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -311,6 +313,7 @@ class Plan(Frozen):
         snapshot_path: The location from which the snapshot, or the base of its replay, was read.
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
+        settings: How the hosts' settings differ from the snapshot's, and which manifests the restore puts back.
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
@@ -339,6 +342,7 @@ class Plan(Frozen):
     snapshot_path: str = ""
     replay: ReplayFacts | None = None
     wal_hint: str = ""
+    settings: PlannedSettings | None = None
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()
@@ -390,6 +394,17 @@ class Plan(Frozen):
     def masters(self) -> tuple[str, ...]:
         """The names of the masters that take part in the run."""
         return tuple(host.name for host in self.inventory.masters)
+
+    @property
+    def manifests(self) -> tuple[ManifestChange, ...]:
+        """The manifests that the run replaces with those of the snapshot's time."""
+        if self.settings is None or self.is_undo:
+            return ()
+        hosts = {host.name for host in self.inventory.hosts_to_stop}
+        return tuple(change for change in self.settings.manifests if change.host in hosts)
+
+    def pushed_manifest(self, push: Push) -> ManifestChange | None:
+        return next((change for change in self.manifests if change.sha256 == push.sha256), None)
 
     @property
     def is_undo(self) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from pydantic import Field
+
 from orchestrator.frozen import Frozen
 
 
@@ -21,7 +23,7 @@ class Difference(Frozen):
 
     Attributes:
         flag: The flag's name without dashes; empty for a version or an image.
-        first: The version, image, value or path on the first side, or None if the flag is not set there.
+        first: The version, image, value or path on the first side, or None if the flag or file is missing there.
         second: The same on the second side.
     """
 
@@ -30,3 +32,69 @@ class Difference(Frozen):
     flag: str = ""
     first: str | None
     second: str | None
+
+    @property
+    def is_of_control_plane_version(self) -> bool:
+        return self.aspect in (Aspect.VERSION, Aspect.IMAGE) and self.component != "kubelet"
+
+
+class Origin(StrEnum):
+    """Where the manifest of a snapshot's time comes from."""
+
+    ARCHIVE = "archive"  # the secrets archive beside the snapshot
+    KUBEADM = "kubeadm"  # the copy that `kubeadm upgrade` has left on the host
+    MIRROR_POD = "mirror-pod"  # derived from the snapshot
+
+
+class ManifestChange(Frozen):
+    """A manifest that a restore puts back. The plan lacks its text, which may contain secrets.
+
+    Attributes:
+        file: Its name in kubelet's directory.
+        source: The address of the archive, or the path of kubeadm's copy.
+        has_predecessor: Whether it replaces a manifest that kubelet could run. An undo returns only such a manifest.
+    """
+
+    host: str
+    file: str = Field(pattern=r"^[^/.][^/]*$")
+    origin: Origin
+    source: str = ""
+    sha256: str
+    size_bytes: int
+    has_predecessor: bool = True
+
+
+class PlannedSettings(Frozen):
+    """How the hosts' settings relate to those in a restore's snapshot.
+
+    Attributes:
+        snapshot_versions: The versions of Kubernetes in the snapshot; empty if they are unknown.
+        serving_versions: The versions of Kubernetes that will serve the restored data; empty if they are unknown.
+        differences: By host. The first side is the snapshot, and the second is the host before the restore.
+        uncompared: What could not be compared, in words for the operator.
+        are_restored: Whether the restore has `--with-settings`.
+        manifests: The manifests that `--with-settings` puts back.
+        manual_change: What the operator must do about the differences that `--with-settings` cannot undo.
+        has_manifests: Whether `--with-settings` can be used on this cluster.
+        manifests_sha256: One hash over each host's manifests. If it changes, a saved plan is stale.
+    """
+
+    snapshot_versions: tuple[str, ...] = ()
+    serving_versions: tuple[str, ...] = ()
+    differences: dict[str, tuple[Difference, ...]] = Field(default_factory=dict)
+    uncompared: str = ""
+    are_restored: bool = False
+    manifests: tuple[ManifestChange, ...] = ()
+    manual_change: str = ""
+    has_manifests: bool = False
+    manifests_sha256: dict[str, str] = Field(default_factory=dict)
+
+    @property
+    def versions_differ(self) -> bool:
+        """Whether a component of the control plane has another version or image than it has in the snapshot."""
+        differences = (difference for found in self.differences.values() for difference in found)
+        return any(difference.is_of_control_plane_version for difference in differences)
+
+    @property
+    def offers_restore(self) -> bool:
+        return self.versions_differ and self.has_manifests and not self.are_restored

@@ -42,6 +42,7 @@ class StepName(StrEnum):
     STAGE_TOOL = "stage.tool"  # copy etcdutl, or an etcd binary that the operator supplies
     STAGE_ETCD = "stage.etcd"  # provide an etcd binary for `join`
     STAGE_RESTORE = "stage.restore"  # restore the snapshot into a directory beside the live data
+    STAGE_MANIFEST = "stage.manifest"  # send a manifest of the snapshot's time; the part is a serial number
     STAGE_UNPACK = "stage.unpack"  # unpack the archive of `put-back`
     STAGE_CREDENTIALS = "stage.credentials"  # pack the shared keys and a token for an empty machine
     STAGE_INVITE = "stage.invite"  # make that token valid
@@ -61,6 +62,7 @@ class StepName(StrEnum):
     COMMIT_DISARM = "commit.disarm"  # rename a restore.db that an earlier run has left
     COMMIT_MEND = "commit.mend"  # copy the snapshot again if the host's copy is damaged
     COMMIT_SCHEDULE = "commit.schedule"  # make the distribution's agent write restore.db
+    COMMIT_MANIFESTS = "commit.manifests"  # replace manifests, in a restore and in its undo
     COMMIT_PLACE = "commit.place"  # rename the restored data into place
     COMMIT_MEMBERS = "commit.members"  # remove a member from the cluster, and add it as a new member
     COMMIT_JOIN = "commit.join"  # run a temporary etcd that joins and copies the cluster's data

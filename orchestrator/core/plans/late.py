@@ -35,20 +35,27 @@ _STOP_TO_COMMIT_PHASES = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseN
 
 
 def mark_quorum_phases(
-    phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, has_bump: bool
+    phases: Sequence[Phase],
+    inventory: Inventory,
+    masters: Sequence[Master],
+    *,
+    has_bump: bool,
+    swaps_manifests: bool = False,
 ) -> tuple[Phase, ...]:
     """Return the phases of a manual restore, with ``by_quorum`` set on those that may run without a late master.
 
-    The phases from stop to commit allow a late master only if all three of these conditions are met:
+    The phases from stop to commit allow a late master only if all of these conditions are met:
 
     - All masters are self-contained.
     - The restore bumps etcd's revision (``has_bump``). Without a bump, a client that has read from an old API server
       would never list its objects again.
     - The restore leaves the persistent volumes alone. They are restored while all masters are down, which cannot be
       repeated later for one master.
+    - The manifests stay. Otherwise the facts describe what will run, and not what a late master still runs.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
-    can_start_early = has_bump and not has_volumes and _are_self_contained(inventory, masters)
+    changes_only_etcd = not has_volumes and not swaps_manifests
+    can_start_early = has_bump and changes_only_etcd and _are_self_contained(inventory, masters)
     names = (*_STOP_TO_COMMIT_PHASES, *_START_PHASES) if can_start_early else _START_PHASES
     marked = [phase.model_copy(update={"by_quorum": phase.name in names}) for phase in phases]
     if inventory.policies.late_master is LateMaster.WAIT:

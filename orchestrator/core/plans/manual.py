@@ -123,7 +123,7 @@ class ManualStrategy:
 
     @staticmethod
     def _host_tool(master: Master) -> RestoreTool:
-        tool = best_tool(master.facts.member.tools, master.facts.member.version)
+        tool = best_tool(master.facts.member.tools, master.facts.member.starting_version)
         assert tool is not None  # a preflight check blocks the plan if the host has no restore tool
         return tool
 

@@ -44,6 +44,16 @@ class RunHost:
     def archive_path(self) -> str:
         return f"{self.unpack_dir}.tar"
 
+    @property
+    def staged_manifest_prefix(self) -> str:
+        """The path of a manifest that `--with-settings` has sent, up to the manifest's name."""
+        return f"{self.run_dir}/manifest."
+
+    @property
+    def kept_manifests(self) -> str:
+        """The directory that keeps the manifests which the run has replaced."""
+        return f"{self.host.paths.manifests}-before.kr-{self.run}"
+
 
 @dataclass(frozen=True, slots=True)
 class Machine(RunHost):

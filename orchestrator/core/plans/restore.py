@@ -21,10 +21,12 @@ from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
+from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import AidedStrategy
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.late import mark_quorum_phases
+from orchestrator.core.plans.manifests import stage_manifest_steps, with_old_manifests
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
@@ -90,6 +92,7 @@ class RestorePlanner:
 
     Attributes:
         relay: How the masters can forward the snapshot to each other, or None if that was not examined.
+        manifests: The manifests that go back together with the data.
     """
 
     inventory: Inventory
@@ -99,6 +102,7 @@ class RestorePlanner:
     run: str
     laptop: str
     relay: Relay | None = None
+    manifests: Sequence[ManifestChange] = ()
 
     def phases(self) -> tuple[Phase, ...]:
         """Return all phases in the order of ``core.runs.phases``.
@@ -119,7 +123,11 @@ class RestorePlanner:
         if not expected.cluster_id:
             return phases
         return mark_quorum_phases(
-            phases, self.inventory, self.masters, has_bump=expected.revision > self.strategy.snapshot.revision
+            phases,
+            self.inventory,
+            self.masters,
+            has_bump=expected.revision > self.strategy.snapshot.revision,
+            swaps_manifests=bool(self.manifests),
         )
 
     def phases_from_stop(self) -> tuple[Phase, ...]:
@@ -128,7 +136,7 @@ class RestorePlanner:
             self._stop(),
             self._down(),
             self._keep(),
-            self._commit(),
+            with_old_manifests(self._commit(), self.machines, self.manifests),
             self._volumes(),
             self._start(),
             self._api(),
@@ -155,7 +163,8 @@ class RestorePlanner:
         return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
     def _stage(self) -> Phase:
-        steps = tuple(step for master in self.masters for step in self.strategy.stage_steps(master))
+        steps = stage_manifest_steps(self.machines, self.manifests)
+        steps += tuple(step for master in self.masters for step in self.strategy.stage_steps(master))
         return make_phase(
             PhaseName.STAGE,
             steps,

@@ -22,6 +22,8 @@ from orchestrator.core.report.documents import (
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Suggesting
 from orchestrator.core.report.replay import replay_lines
+from orchestrator.core.report.settings import version_lines
+from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import (
@@ -32,7 +34,7 @@ from orchestrator.core.text import (
     printable,
     shell_line,
 )
-from orchestrator.errors import NextStep
+from orchestrator.errors import NextStep, suggest_variant
 
 BACKUP_SCOPE_NOTE = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
@@ -111,6 +113,7 @@ def snapshot_lines(plan: Plan) -> Lines:
         ("snapshot", f"{plan.snapshot_path}{', rolled forward' if plan.replay else ''}"),
         ("", f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"),
         ("age", _describe_age(plan)),
+        *version_lines(plan.settings),
     )
 
 
@@ -345,6 +348,14 @@ class PlanPreview(Suggesting):
     shows_steps: bool = False
     lists_objects: bool = False
     saving_step: NextStep | None = None
+
+    @property
+    def settings_step(self) -> NextStep | None:
+        """The same restore with `--with-settings`, if the versions differ from the snapshot's."""
+        plan = self.plan
+        if plan.is_undo or plan.settings is None or not plan.settings.offers_restore:
+            return None
+        return suggest_variant("restore", **restore_choices(plan)).with_options(with_settings=True)
 
     def document(self) -> PlanDocument:
         plan = self.plan

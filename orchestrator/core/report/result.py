@@ -25,6 +25,7 @@ from orchestrator.core.report.plan import (
     reboots_workers,
     restarted_workers,
 )
+from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import format_duration, join_names, printable, truncate_list
@@ -65,6 +66,7 @@ class CompletedRun(Summary, Suggesting):
         elif proof := result.proof:
             lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
             lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
+        lines += _settings_lines(plan)
         lines += api_check_lines(served) if served else ()
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
@@ -109,6 +111,14 @@ class CompletedRun(Summary, Suggesting):
             report=self.report,
             down=down_json(result.down),
         )
+
+
+def _settings_lines(plan: Plan) -> Lines:
+    if not plan.is_undo:
+        return version_lines(plan.settings)
+    if any(step.name == StepName.COMMIT_MANIFESTS for phase in plan.phases for step in phase.steps):
+        return (("manifests", f"as before run {plan.undoes}"),)
+    return ()
 
 
 def _same_id_warning(plan: Plan, result: RunResult) -> str:

@@ -21,12 +21,13 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
         "wal": Exactly(plan.replay.wal_directories) if plan.replay else None,
         "strategy": "manual" if is_manual else None,
         "etcdutl": plan.tool.path if plan.tool else None,
+        "with_settings": plan.settings is not None and plan.settings.are_restored,
     }
 
 
 def with_choices_of(restore: Plan, abort: Plan) -> Plan:
     """Return the abort with what `restore_choices` needs to know about the restore that it undoes."""
-    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool")
+    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings")
     return abort.model_copy(update={name: getattr(restore, name) for name in fields})
 
 

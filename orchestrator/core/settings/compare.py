@@ -9,7 +9,7 @@ from orchestrator.core.hosts.flags import names_input_file
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.own import is_own_flag, names_own_file, own_names, without_names
 from orchestrator.core.settings.secrets import shown_value
-from orchestrator.core.settings.value import COMPONENTS, Settings
+from orchestrator.core.settings.value import COMPONENTS, MISSING, Settings
 from orchestrator.core.text import printable
 
 _UNORDERED_LISTS = (
@@ -105,9 +105,13 @@ def _compare_files(component: str, first: Settings, second: Settings) -> Iterato
                 component=component,
                 aspect=Aspect.FILE,
                 flag=printable(flag),
-                first=_shown(flag, paths),
-                second=_shown(flag, other_paths),
+                first=_shown_files(flag, paths, first),
+                second=_shown_files(flag, other_paths, second),
             )
+
+
+def _shown_files(flag: str, paths: Sequence[str], settings: Settings) -> str | None:
+    return _shown(flag, [path for path in paths if settings.hashes[path] != MISSING])
 
 
 def _shared_files(component: str, settings: Settings) -> dict[str, list[str]]:

@@ -16,7 +16,7 @@ def describe_difference(difference: Difference, first: str, second: str) -> str:
     if difference.aspect in (Aspect.VERSION, Aspect.IMAGE):
         return f"{component} is {difference.first} {first}, but {difference.second} {second}"
     if difference.aspect is Aspect.FILE:
-        return f"{difference.first} ({component} --{difference.flag}) has other content {first} than {second}"
+        return _describe_file(difference, first, second)
     if difference.second is None:
         return f"{component} has --{difference.flag}={difference.first} {first}, but not {second}"
     if difference.first is None:
@@ -24,6 +24,15 @@ def describe_difference(difference: Difference, first: str, second: str) -> str:
     if difference.first == difference.second:  # they differ in a secret
         return f"{component} has another --{difference.flag} {first} than {second}"
     return f"{component} has --{difference.flag}={difference.first} {first}, but {difference.second} {second}"
+
+
+def _describe_file(difference: Difference, first: str, second: str) -> str:
+    file = f"{difference.first or difference.second} ({difference.component} --{difference.flag})"
+    if difference.first is None:
+        return f"{file} exists {second}, but not {first}"
+    if difference.second is None:
+        return f"{file} exists {first}, but not {second}"
+    return f"{file} has other content {first} than {second}"
 
 
 def describe_uncompared(uncompared: Iterable[tuple[str, Aspect]]) -> str:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.hosts.kubelet import StaticPod, printed_version
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, printed_version
+from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.value import API_SERVER, KUBELET, ComponentSettings, Settings, pod_settings
 from orchestrator.etcd.versions import split_version
 from orchestrator.kubernetes.nodes import Node
@@ -17,13 +18,16 @@ class SnapshotSettings:
 
     Attributes:
         pods: The control plane's pods. Their ``text`` is a manifest that was derived from the mirror pod.
+        etcd_version: The cluster version in the database, which every snapshot has.
     """
 
     pods: Mapping[str, tuple[StaticPod, ...]] = field(default_factory=dict)
     nodes: Mapping[str, Node] = field(default_factory=dict)
+    etcd_version: str = ""
 
     def of_node(self, name: str) -> Settings:
-        components = pod_settings(self.pods.get(name, ()))
+        pods = self.pods.get(name, ())
+        components = pod_settings(filter(None, (sole_pod(pods, component) for component in ControlPlaneComponent)))
         own_names = {name}
         if node := self.nodes.get(name):
             components[KUBELET] = ComponentSettings(version=printed_version(node.kubelet_version))
@@ -32,7 +36,8 @@ class SnapshotSettings:
 
     def versions_of(self, component: str) -> tuple[str, ...]:
         """Return the component's versions, the oldest first. There are several in the middle of an upgrade."""
-        return sorted_versions(self.of_node(name).component(component).version for name in {*self.pods, *self.nodes})
+        names = self.nodes if component == KUBELET else self.pods
+        return sorted_versions(self.of_node(name).component(component).version for name in names)
 
     @property
     def kubernetes_versions(self) -> tuple[str, ...]:

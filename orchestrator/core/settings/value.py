@@ -16,6 +16,7 @@ from orchestrator.etcd.versions import image_version
 API_SERVER: str = ControlPlaneComponent.API_SERVER.value
 ETCD: str = ControlPlaneComponent.ETCD.value
 KUBELET = "kubelet"
+MISSING = "missing"
 COMPONENTS = (API_SERVER, *(controller.value for controller in CONTROLLERS), ETCD, KUBELET)
 
 
@@ -43,7 +44,7 @@ class Settings:
 
     Attributes:
         components: By their names in ``COMPONENTS``.
-        hashes: The sha256 of each file that a flag names and that could be read, by path. A snapshot has none.
+        hashes: The sha256 of each file that a flag names, or ``MISSING``, by path. A snapshot has none.
         own_names: The master's host names and addresses, which rightly differ from another master's.
     """
 

@@ -12,6 +12,7 @@ elif [ -e "$state/$run/kept" ] && [ -d "$kept" ]; then
     echo whole
 fi | fact kept
 if [ -e "$state/$run/claim.released" ]; then echo yes | fact released; fi
-for path in "$state/$run"/snapshot.db "$state/$run"/snapshot.db.part.* "$kept" "$kept.part" "$data/restore.db.kr-$run" "$@"; do
+for path in "$state/$run"/snapshot.db "$state/$run"/snapshot.db.part.* "$state/$run"/manifest.* \
+    "$kept" "$kept.part" "$data/restore.db.kr-$run" "$@"; do
     if [ -e "$path" ]; then du -sk --apparent-size "$path"; fi
 done | fact made

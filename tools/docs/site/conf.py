@@ -27,7 +27,7 @@ html_show_sourcelink = False
 html_show_copyright = False
 
 CONTENTS = {
-    "A cluster is down": "restore point-in-time troubleshooting new-machines volumes distributions/*",
+    "A cluster is down": "restore point-in-time undo-upgrade troubleshooting new-machines volumes distributions/*",
     "Before that day": "install backup snapshot fleet",
     "Look up": "reference/* compatibility",
     "How it works": "how-it-works architecture threat-model",

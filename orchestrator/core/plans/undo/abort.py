@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.manifests import staged_manifest_paths, with_returned_manifests
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.steps import probe_all, script_step, step_dir
@@ -57,13 +58,14 @@ def plan_abort(target: UndoTarget) -> tuple[Phase, ...]:
 
 
 def _revert_phase(target: UndoTarget) -> Phase:
-    return undo_phase(
+    phase = undo_phase(
         PhaseName.COMMIT,
         "put the old data back, and let etcd start on nothing else",
         (step for master in target.masters for step in _revert_steps(target, master)),
         requires=probe_all(target.masters, target.unstarted_query),
         barrier=probe_all(target.masters, target.untouched_query),
     )
+    return with_returned_manifests(phase, target.machines, target.plan.manifests, target.plan.run, is_abort=True)
 
 
 def _revert_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
@@ -97,7 +99,7 @@ def unstage_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
     The safety snapshot, which the run took of the live cluster before it changed anything, stays.
     """
     original = target.in_target_run(master)
-    paths = [original.snapshot_path]
+    paths = [original.snapshot_path, *staged_manifest_paths(original, target.plan.manifests)]
     if target.plan.strategy == "manual":
         paths += [original.staged_path, f"{original.staged_path}.part", original.tool_path]
         wal = original.staged_wal_path  # etcdutl first writes the WAL directory with the suffix `.tmp`

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.manifests import with_returned_manifests
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_all, script_step
 from orchestrator.core.plans.undo.phases import (
@@ -100,7 +101,8 @@ def _swap_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
     steps = (
         (revert_renames_step if target.is_behind(master) else _swap_step)(target, master) for master in target.masters
     )
-    return undo_phase(PhaseName.COMMIT, "put the old data back", steps, requires=held, barrier=barrier)
+    phase = undo_phase(PhaseName.COMMIT, "put the old data back", steps, requires=held, barrier=barrier)
+    return with_returned_manifests(phase, target.machines, target.plan.manifests, target.plan.run, is_abort=False)
 
 
 def _swap_step(target: UndoTarget, master: Master) -> Step:

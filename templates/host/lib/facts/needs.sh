@@ -7,7 +7,7 @@
 #   certificate PATH   the certificate must be valid, if it exists
 #   kubeconfig PATH    its client certificate, embedded or referenced, must be valid
 #   image NAME FULL    a container runtime must have the image under one of these names
-#   hash PATH          the file's sha256 is reported
+#   hash PATH          the file's sha256 is reported, or `missing`
 #   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
 needs_facts() {
     echo "$needs" | fact missing_needs missing_needs
@@ -45,7 +45,8 @@ missing_needs() {
 file_hashes() {
     set --
     while read -r kind need; do
-        if [ "$kind" = hash ] && [ -f "$need" ]; then set -- "$@" "$need"; fi
+        [ "$kind" = hash ] || continue
+        if [ -f "$need" ]; then set -- "$@" "$need"; else echo "missing  $need"; fi
     done
     if [ "$#" != 0 ]; then sha256sum "$@" 2>/dev/null; fi
 }

@@ -14,7 +14,7 @@ from orchestrator.core.checks.hosts import NEEDED_TOOLS
 from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, Disk, HostFacts, LiveMember
-from orchestrator.core.hosts.trust import Certificate, Trust
+from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity
@@ -460,9 +460,14 @@ API = ApiServerFacts(client_ca="/pki/ca.crt", service_account_keys=("/pki/sa.pub
 def with_trust_files(**files: str) -> dict[str, HostFacts]:
     """Return masters with identical files, except that master-2 has the hashes in ``files``."""
     same = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb", "/pki/sa.key": "cc"}
-    facts = {name: altered(host_facts, api=API, trust=Trust(files=same)) for name, host_facts in masters().items()}
+    names = ("client-ca-file", "service-account-key-file", "service-account-signing-key-file")
+    api = replace(API, flags=tuple(zip(names, same, strict=True)))
+    facts = {
+        name: altered(host_facts, api=api, pods=(), needs=StartRequirements(hashes=same))
+        for name, host_facts in masters().items()
+    }
     other = same | {f"/pki/{name.replace('_', '.')}": sha256 for name, sha256 in files.items()}
-    return facts | {"master-2": altered(facts["master-2"], trust=Trust(files=other))}
+    return facts | {"master-2": altered(facts["master-2"], needs=StartRequirements(hashes=other))}
 
 
 def test_identical_trust_files_are_accepted() -> None:

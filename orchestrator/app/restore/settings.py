@@ -1,0 +1,143 @@
+"""Prepare `--with-settings` and its undo.
+
+Both examine the hosts as if the other manifests were already in place. So every check of a restore, from the images to
+the encryption keys, judges what the run will start, and not what it will stop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from orchestrator.app.runs.manifests import PlannedManifests, archived_manifests, kubeadm_backups, read_manifests
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources.archives import Archive, open_archive
+from orchestrator.core.backups.catalog import secrets_address
+from orchestrator.core.checks.settings import check_kubelet_versions, check_mirror_pods, check_same_place
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.settings import ManifestChange, PlannedSettings
+from orchestrator.core.plans.master import RunHost
+from orchestrator.core.report.settings import differences_by_hosts
+from orchestrator.core.settings.old_manifests import choose_manifests
+from orchestrator.core.settings.since_snapshot import compare_with_snapshot, kubernetes_versions
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.text import join_names
+from orchestrator.errors import OrchestratorError, RefusedError
+
+ManifestTexts = dict[str, dict[str, str]]
+"""By host and file name."""
+
+
+@dataclass(frozen=True, slots=True)
+class OldSettings:
+    """The manifests that a restore puts back, and the hosts' facts with the manifests that they have ``today``."""
+
+    today: Mapping[str, HostFacts]
+    changes: tuple[ManifestChange, ...]
+    texts: ManifestTexts = field(repr=False)
+
+    def check(
+        self, snapshot: SnapshotSettings, inventory: Inventory, restored: Mapping[str, HostFacts]
+    ) -> Iterator[Finding]:
+        """Run the checks that only `--with-settings` needs. ``restored`` has the facts with the old manifests."""
+        for host in inventory.hosts_to_stop:
+            yield from check_mirror_pods(snapshot, host, self.today[host.name])
+            yield from check_same_place(self.today[host.name], restored[host.name])
+        servers = kubernetes_versions(restored[host.name] for host in inventory.hosts_to_stop)
+        yield from check_kubelet_versions(snapshot, inventory, restored, next(iter(servers), ""))
+
+    def planned(
+        self, snapshot: SnapshotSettings, cluster: Cluster, restored: Mapping[str, HostFacts]
+    ) -> PlannedSettings:
+        settings = compare_with_snapshot(snapshot, cluster.inventory, self.today, cluster.distro)
+        servers = kubernetes_versions(restored[host.name] for host in cluster.inventory.hosts_to_stop)
+        return settings.model_copy(
+            update={"are_restored": True, "manifests": self.changes, "serving_versions": servers}
+        )
+
+
+async def find_old_settings(
+    cluster: Cluster, snapshot: SnapshotSettings, address: str, identity: Path | None
+) -> OldSettings:
+    """Choose the manifests for the snapshot at ``address``. Raises RefusedError if this cluster has none to replace."""
+    cluster.reporter.note("looking for the manifests of the snapshot's time")
+    today = (await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])).facts_by_host
+    _require_manifests(compare_with_snapshot(snapshot, cluster.inventory, today, cluster.distro), cluster)
+    hosts = cluster.inventory.hosts_to_stop
+    archive = await _archive_beside(address, identity, cluster)
+    backups = await asyncio.gather(*(kubeadm_backups(cluster, host) for host in hosts))
+    changes = []
+    texts: ManifestTexts = {}
+    for host, on_host in zip(hosts, backups, strict=True):
+        archived = archived_manifests(archive, host) if archive else []
+        for change, text in choose_manifests(today[host.name], snapshot.pods.get(host.node, ()), archived + on_host):
+            changes.append(change)
+            texts.setdefault(host.name, {})[change.file] = text
+    return OldSettings(today, tuple(changes), texts)
+
+
+def _require_manifests(settings: PlannedSettings, cluster: Cluster) -> None:
+    if settings.has_manifests:
+        return
+    reason = cluster.distro.settings_instructions
+    reason = reason or "the snapshot has no readable mirror pods: put the old manifests in place first"
+    lines = [f"--with-settings cannot be used, because {reason}, then restore without the option"]
+    for hosts, differences in differences_by_hosts(settings).items():
+        lines += (f"{join_names(hosts)}: {difference}" for difference in differences)
+    refuse_blocked([block("old-settings", "", "\n  ".join(lines), "")])
+
+
+async def _archive_beside(snapshot: str, identity: Path | None, cluster: Cluster) -> Archive | None:
+    """Return the backup's secrets archive if it exists and can be decrypted. The restore can do without it."""
+    address = secrets_address(snapshot)
+    if address is None:
+        return None
+    try:
+        return await open_archive(address, identity, cluster)
+    except OrchestratorError as error:
+        cluster.reporter.note(f"going on without a secrets archive: {error.message}")
+        return None
+
+
+async def planned_manifests(plan: Plan, session: Session, identity: Path | None) -> ManifestTexts:
+    """Return the manifests that a saved plan will put back."""
+    manifests = PlannedManifests(plan, session, None, identity)
+    texts: ManifestTexts = {}
+    for change in plan.manifests:
+        texts.setdefault(change.host, {})[change.file] = await manifests.text(change)
+    return texts
+
+
+async def returning_manifests(cluster: Cluster, undone: Plan, kind: PlanKind) -> ManifestTexts:
+    """Return the manifests that the run has replaced so far, if an undo of this kind returns them."""
+    texts: ManifestTexts = {}
+    for host in cluster.inventory.hosts_to_stop:
+        wanted = _returning_files(undone, host.name)
+        if wanted and kind.reverts_a_run:
+            kept = await read_manifests(cluster, host.name, RunHost(host, undone.run).kept_manifests)
+            by_name = {posixpath.basename(path): text for path, text in kept.items()}
+            texts[host.name] = {name: by_name[name] for name in wanted & by_name.keys()}
+    return texts
+
+
+def require_kept_manifests(inventory: Inventory, undone: Plan, texts: ManifestTexts) -> None:
+    """Raise RefusedError if a rollback would stop the cluster, and then lack a manifest."""
+    for host, kept in texts.items():
+        if missing := sorted(_returning_files(undone, host) - kept.keys()):
+            directory = RunHost(inventory.host(host), undone.run).kept_manifests
+            raise RefusedError(
+                f"{host}: {directory} lacks {join_names(missing)} from before run {undone.run}; "
+                "put the files back there, or restore a snapshot with --with-settings"
+            )
+
+
+def _returning_files(undone: Plan, host: str) -> set[str]:
+    return {change.file for change in undone.manifests if change.host == host and change.has_predecessor}

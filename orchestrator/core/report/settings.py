@@ -1,0 +1,64 @@
+"""The lines of a plan and a result that say how the settings relate to the snapshot's."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.settings import Aspect, Difference, ManifestChange, Origin, PlannedSettings
+from orchestrator.core.report.output import Lines
+from orchestrator.core.settings.describe import describe_difference
+from orchestrator.core.text import join_names
+
+_SOURCES = {
+    Origin.ARCHIVE: "from the secrets archive",
+    Origin.KUBEADM: "from kubeadm's backup",
+    Origin.MIRROR_POD: "derived from the snapshot",
+}
+
+
+def describe_origin(change: ManifestChange) -> str:
+    return f"{_SOURCES[change.origin]} {change.source}".strip()
+
+
+def differences_by_hosts(settings: PlannedSettings) -> dict[tuple[str, ...], list[str]]:
+    """Return each difference once, under the hosts that have it. Versions come first."""
+    hosts_by_difference: dict[Difference, list[str]] = {}
+    for host, differences in settings.differences.items():
+        for difference in differences:
+            hosts_by_difference.setdefault(difference, []).append(host)
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for difference in sorted(hosts_by_difference, key=lambda difference: list(Aspect).index(difference.aspect)):
+        text = describe_difference(difference, "in the snapshot", "today")
+        groups.setdefault(tuple(hosts_by_difference[difference]), []).append(text)
+    return groups
+
+
+def settings_lines(settings: PlannedSettings) -> Lines:
+    """Return the lines below the differences: the manifests that go back, and what was not compared."""
+    files: dict[tuple[str, Origin], list[str]] = {}
+    for change in settings.manifests:
+        files.setdefault((change.host, change.origin), []).append(change.file)
+    lines = [
+        ("goes back", f"{host}: {join_names(names)}, {_SOURCES[origin]}") for (host, origin), names in files.items()
+    ]
+    if settings.manifests:
+        lines.append(("stays", "certificates, keys, kubelet and all other packages"))
+    if settings.versions_differ and settings.manual_change:
+        lines.append(("to go back", settings.manual_change))
+    lines.append(("not compared", settings.uncompared))
+    return tuple(lines)
+
+
+def version_lines(settings: PlannedSettings | None) -> Lines:
+    """Say which Kubernetes serves the restored data, and whether the snapshot is from that version."""
+    if settings is None or not (settings.snapshot_versions or settings.serving_versions):
+        return ()
+    serving = " and ".join(settings.serving_versions) or "an unknown version"
+    recorded = " and ".join(settings.snapshot_versions) or "an unknown version"
+    if settings.manifests:
+        text = f"{serving}, with the manifests of the snapshot's time"
+    elif serving != recorded:
+        text = f"{serving} on the hosts, but the snapshot is from {recorded}"
+    elif settings.versions_differ:
+        text = f"{serving}, but not every component has the snapshot's version"
+    else:
+        text = f"{serving}, as in the snapshot"
+    return (("Kubernetes", text),)

@@ -1,0 +1,85 @@
+"""Compare the settings of a cluster's hosts with those that a snapshot records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.settings import Aspect, PlannedSettings
+from orchestrator.core.settings.compare import Comparison, compare
+from orchestrator.core.settings.describe import describe_uncompared
+from orchestrator.core.settings.old_manifests import manifests_sha256, runs_as_unit
+from orchestrator.core.settings.snapshot import SnapshotSettings, sorted_versions
+from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, ComponentSettings, Settings, host_settings
+from orchestrator.core.text import join_names
+from orchestrator.etcd.versions import format_version, minor_version
+
+_NEVER_RECORDED = "a snapshot has neither kubelet's flags nor the content of files"
+_ETCD_UNIT_CHANGE = "etcd is a unit: to return to its old version, install that first"
+
+
+def compare_with_snapshot(
+    snapshot: SnapshotSettings, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro
+) -> PlannedSettings:
+    """Return the settings of a plan that leaves them as they are."""
+    hosts = [host for host in inventory.hosts_to_stop if host.name in facts_by_host]
+    control_plane = [facts_by_host[host.name] for host in hosts]
+    comparisons = {host.name: _compare_host(snapshot, host, facts_by_host[host.name]) for host in hosts}
+    has_etcd_unit = any(runs_as_unit(facts, ControlPlaneComponent.ETCD) for facts in control_plane)
+    manual_change = distro.settings_instructions
+    if has_etcd_unit and not manual_change:
+        manual_change = _ETCD_UNIT_CHANGE
+    return PlannedSettings(
+        snapshot_versions=snapshot.kubernetes_versions,
+        serving_versions=kubernetes_versions(control_plane),
+        differences={name: found.differences for name, found in comparisons.items() if found.differences},
+        uncompared=_describe_gaps(snapshot, comparisons),
+        manual_change=manual_change,
+        has_manifests=bool(snapshot.pods) and not distro.settings_instructions,
+        manifests_sha256={facts.host: manifests_sha256(facts) for facts in control_plane},
+    )
+
+
+def kubernetes_versions(hosts: Iterable[HostFacts]) -> tuple[str, ...]:
+    return sorted_versions(host_settings(facts).component(API_SERVER).version for facts in hosts)
+
+
+def _compare_host(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Comparison:
+    today = host_settings(facts)
+    recorded = _with_cluster_versions(snapshot.of_node(host.node), snapshot, today)
+    comparison = compare(recorded, today)
+    if facts.api.is_installed:
+        return comparison
+    return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] == ETCD))
+
+
+def _with_cluster_versions(recorded: Settings, snapshot: SnapshotSettings, today: Settings) -> Settings:
+    """Give a host without mirror pods, such as a new machine, the versions that the whole cluster had."""
+    components = dict(recorded.components)
+    for component in ControlPlaneComponent:
+        if versions := snapshot.versions_of(component):
+            components.setdefault(component.value, ComponentSettings(version=versions[-1]))
+    written = minor_version(snapshot.etcd_version)
+    installed = today.component(ETCD).version
+    if written and written != minor_version(installed):  # the database records no patch number
+        components.setdefault(ETCD, ComponentSettings(version=format_version(written)))
+    return replace(recorded, components=components)
+
+
+def _describe_gaps(snapshot: SnapshotSettings, comparisons: Mapping[str, Comparison]) -> str:
+    if not snapshot.pods:
+        return "the control plane's images, flags and files: the snapshot has no readable mirror pods"
+    hosts_by_gap: dict[str, list[str]] = {}
+    for host, comparison in comparisons.items():
+        if gap := describe_uncompared(filter(_is_usually_recorded, comparison.uncompared)):
+            hosts_by_gap.setdefault(gap, []).append(host)
+    gaps = [f"on {join_names(hosts)}, {gap}" for gap, hosts in hosts_by_gap.items()]
+    return "; ".join((*gaps, _NEVER_RECORDED))
+
+
+def _is_usually_recorded(gap: tuple[str, Aspect]) -> bool:
+    return gap[1] is not Aspect.FILE and gap != (KUBELET, Aspect.FLAG)

@@ -1,0 +1,153 @@
+"""A snapshot's settings against a host's: the plan's lines, the blockers, and the manifests that go back."""
+
+import json
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.app.session.snapshot_settings import SettingsReader
+from orchestrator.core.checks import settings as checks
+from orchestrator.core.hosts.kubelet import Kubelet
+from orchestrator.core.model.settings import Origin
+from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.settings.old_manifests import Candidate, choose_manifests
+from orchestrator.core.settings.since_snapshot import compare_with_snapshot
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.distros import KUBEADM, KUBLR
+from orchestrator.distros.host_yaml import write_document
+from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.kubernetes.nodes import Node
+from tests.support import builders
+from tests.support.next_steps import render_after
+from tests.unit.distros.kubeadm_host import CONTROL_PLANE_MANIFESTS, RUNNING, host, manifest, read
+from tests.unit.distros.pods import part, pod_facts
+
+INVENTORY = builders.inventory().model_copy(update={"hosts": (host(),)})
+FILE = "kube-apiserver.yaml"
+
+
+def api_server(version, *flags):
+    return part("kube-apiserver", *flags, more=f"\n    image: kube-apiserver:v{version}")
+
+
+def running(version, *flags):
+    return {"cp-2": read({FILE: api_server(version, *flags)})}
+
+
+def snapshot_of(versions):
+    """Return the settings of a snapshot whose Nodes ran these API servers."""
+    reader = SettingsReader()
+    for node, version in versions.items():
+        for text in (CONTROL_PLANE_MANIFESTS | {FILE: api_server(version), "etcd.yaml": manifest()}).values():
+            pod = yaml.safe_load(text)
+            pod["metadata"]["name"] += f"-{node}"
+            pod["metadata"] |= {"uid": "1", "annotations": {"kubernetes.io/config.mirror": "1"}}
+            pod["spec"] |= {"nodeName": node, "dnsPolicy": "ClusterFirst"}
+            reader.add_value(b"/registry/pods/kube-system/a", json.dumps(pod | {"status": {}}).encode())
+    return reader.result()
+
+
+BEFORE = snapshot_of({"cp-2": "1.33.4"})
+
+
+def test_derived_manifest_lacks_what_kubelet_and_the_api_added():
+    pod = yaml.safe_load(BEFORE.pods["cp-2"][0].text)
+    assert pod["metadata"] == {"name": "kube-apiserver", "namespace": "kube-system", "labels": {}, "annotations": {}}
+    assert "nodeName" not in pod["spec"]
+    assert "status" not in pod
+
+
+@pytest.mark.parametrize("text", ["y", "N", "1e3", "0o17", "on"])
+def test_text_stays_text_for_kubelet(text):
+    assert write_document([text]) in (f'- "{text}"\n', f"- '{text}'\n")
+
+
+@pytest.mark.parametrize(
+    ("recorded", "today", "blocks"),
+    [
+        ({"cp-2": "1.33.4"}, "1.33.1", False),
+        ({"cp-2": "1.33.4"}, "1.34.0", False),
+        ({"cp-2": "1.33.4"}, "1.35.0", True),
+        ({"cp-2": "1.33.4"}, "1.32.9", True),
+        ({"old-machine": "1.10.0"}, "1.9.0", True),
+        ({"cp-1": "1.34.3", "cp-2": "1.33.4"}, "1.33.4", False),
+        ({"cp-1": "1.33.4", "cp-2": "1.34.3"}, "1.33.4", True),
+    ],
+)
+def test_data_must_fit_the_api_server(recorded, today, blocks):
+    findings = checks.check_snapshot_version(snapshot_of(recorded), INVENTORY, running(today), KUBEADM)
+    assert [(finding.name, finding.can_override) for finding in findings] == [("kubernetes-version", True)] * blocks
+
+
+@pytest.mark.parametrize(("kubelet", "blocks"), [("v1.34.0", True), ("v1.30.0", False)])
+def test_without_mirror_pods_a_kubelet_shows_only_newer_data(kubelet, blocks):
+    snapshot = SnapshotSettings(nodes={"a": Node("a", "True", kubelet_version=kubelet)})
+    assert any(checks.check_snapshot_version(snapshot, INVENTORY, running("1.33.4"), KUBEADM)) == blocks
+    assert (
+        "no readable mirror pods" in compare_with_snapshot(snapshot, INVENTORY, running("1.33.4"), KUBEADM).uncompared
+    )
+
+
+def test_newer_kubelet_blocks_and_an_unknown_one_is_named():
+    snapshot = replace(BEFORE, nodes={name: Node(name, "True") for name in ("cp-2", "unlisted")})
+    facts = {"cp-2": replace(read(), kubelet=Kubelet(version="1.34.3"))}
+    newer, unknown = checks.check_kubelet_versions(snapshot, INVENTORY, facts, "1.33.4")
+    assert (newer.name, newer.host, newer.can_override) == ("kubelet-newer", "cp-2", True)
+    assert unknown.what.endswith("on unlisted")
+    assert not unknown.checked
+
+
+def chosen(facts, *backups):
+    candidates = [Candidate(read_static_pod("/tmp/a", text), Origin.KUBEADM, "/tmp/a") for text in backups]
+    return list(choose_manifests(facts, BEFORE.pods["cp-2"], candidates))
+
+
+def test_real_file_is_preferred_only_if_it_matches_the_snapshot():
+    upgraded = running("1.34.3")["cp-2"]
+    real = "# a comment\n" + api_server("1.33.4")
+    others = (api_server("1.32.0"), api_server("1.33.4", "--edited-after-the-backup"))
+    [(change, text)] = chosen(upgraded, *others, real)
+    assert (change.file, change.origin, text) == (FILE, Origin.KUBEADM, real)
+    [(change, _)] = chosen(upgraded, *others)
+    assert change.origin is Origin.MIRROR_POD
+
+
+def test_master_that_was_not_upgraded_keeps_its_files():
+    assert chosen(running("1.33.4")["cp-2"]) == []
+
+
+def test_checks_see_the_old_manifest_in_place_of_a_broken_one():
+    files = CONTROL_PLANE_MANIFESTS | {FILE: api_server("1.33.4"), "etcd.yaml": "{"}
+    [(change, text)] = chosen(read(files))
+    assert not change.has_predecessor
+    distro = replace(KUBEADM, assumed_manifests={"cp-2": {change.file: text}})
+    facts = distro.read_host(host(), pod_facts(files) | {"units": RUNNING}, 0)
+    assert facts.faults == ()
+    assert facts.member.config == read().member.config
+
+
+@pytest.mark.parametrize("change", [{"ADDRESS": "10.30.0.99"}, {"HOST": "cp-9"}, {"DATA": "/mnt/etcd"}])
+def test_old_manifest_must_not_move_etcd(change):
+    findings = checks.check_same_place(read(), read({"etcd.yaml": manifest(**change)}))
+    assert {finding.name for finding in findings} == {"old-settings"}
+
+
+def test_upgraded_master_without_mirror_pods_blocks():
+    (finding,) = checks.check_mirror_pods(snapshot_of({"cp-1": "1.33.4"}), host(), running("1.34.3")["cp-2"])
+    assert "no readable mirror pod of kube-apiserver" in finding.what
+
+
+@pytest.mark.parametrize(
+    ("distro", "advice"), [(KUBEADM, "--with-settings"), (KUBLR, "Kublr's agent writes the manifests")]
+)
+def test_plan_shows_the_differences_and_the_way_back(distro, advice, printed):
+    settings = compare_with_snapshot(BEFORE, INVENTORY, running("1.34.3", "--token=SECRET"), distro)
+    plan = builders.plan().model_copy(update={"settings": settings})
+    text = printed(print_plan, PlanPreview(plan, render=render_after("plan -i c.yml a.db")))
+    assert text.index("kube-apiserver is 1.33.4 in the snapshot, but 1.34.3 today") < text.index("--token=(hidden)")
+    assert "1.34.3 on the hosts, but the snapshot is from 1.33.4" in text
+    assert advice in text
+    assert ("--with-settings" in text) == (distro is KUBEADM)
+    assert b"SECRET" not in plan.text
