@@ -103,6 +103,7 @@ def test_findings_name_the_component_with_the_requirement() -> None:
         f"kubeconfig {KUBELET_KUBECONFIG}",
         "file /etc/enc.yaml",
         "image api:1 docker.io/library/api:1",
+        *(f"hash {path}" for _, path in flags),
         "certificate /pki/a.crt",
         "kubeconfig /etc/c.conf",
         "certificate /pki/old.crt",
