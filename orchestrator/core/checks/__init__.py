@@ -15,8 +15,8 @@ from orchestrator.core.checks.cluster import (
     check_peer_addresses,
     check_policies,
 )
-from orchestrator.core.checks.encryption import check_encryption
-from orchestrator.core.checks.etcd import check_etcd_settings, check_etcd_versions, check_proof_possible
+from orchestrator.core.checks.encryption import check_equal_keys
+from orchestrator.core.checks.etcd import check_etcd_settings, check_proof_possible
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints, check_foreign_clients
 from orchestrator.core.checks.health import check_live_alarms, check_split_cluster
 from orchestrator.core.checks.hosts import (
@@ -31,10 +31,12 @@ from orchestrator.core.checks.membership import check_membership
 from orchestrator.core.checks.node import check_kubelet_and_runtime, check_start_requirements
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
+from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
 from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_disk_space
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.replacement import is_empty
+from orchestrator.core.hosts.stored_data import snapshot_data
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -110,7 +112,7 @@ def _check_each_host(
             yield from check_etcd_certificates(host, facts)
             yield from check_start_requirements(host, facts)
             yield from check_api_login(host, facts)
-            yield from check_etcd_settings(host, facts, snapshot)
+            yield from check_etcd_settings(host, facts)
             yield from check_proof_possible(host, facts, snapshot)
             if snapshot:
                 yield from check_disk_space(host, facts, snapshot, method)
@@ -148,12 +150,11 @@ def _check_cluster(
     yield from check_certificate_expiry(control_plane)
     yield from check_live_alarms({host.name: facts for host, facts in masters})
     yield from check_split_cluster({host.name: facts for host, facts in masters})
-    yield from check_encryption(
-        snapshot, {name: facts for name, facts in control_plane.items() if facts.api.is_installed}
-    )
+    yield from check_equal_keys({name: facts for name, facts in control_plane.items() if facts.api.is_installed})
     if snapshot:
         yield from check_snapshot_matches(snapshot, masters)
         yield from check_snapshot_nodes(
             snapshot, [(host, facts_by_host[host.name]) for host in inventory.hosts if host.name in facts_by_host]
         )
-        yield from check_etcd_versions(snapshot, masters)
+        for facts in control_plane.values():
+            yield from check_can_start(facts, snapshot_data(snapshot))

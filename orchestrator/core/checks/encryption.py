@@ -1,4 +1,4 @@
-"""Check that every API server can read the snapshot's objects, whether they are encrypted or not."""
+"""Check that every API server can read the stored objects, whether they are encrypted or not."""
 
 from __future__ import annotations
 
@@ -6,27 +6,13 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.registry import api_resource
 
 
-def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Check that the API servers agree on their encryption keys and have every key that the snapshot uses.
-
-    ``servers`` has the facts of the hosts that run an API server.
-    """
-    yield from _differing_keys(servers)
-    if snapshot:
-        # ``stored_with`` names the encryption keys of each resource. Plans saved by older releases have only
-        # ``secret_keys``, which names the encryption keys of Secrets.
-        stored_with = snapshot.stored_with or {"secrets": snapshot.secret_keys}
-        for facts in servers.values():
-            yield from _missing_keys(stored_with, facts)
-
-
-def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the API servers have different encryption keys under the same key name."""
     hosts_by_key: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, facts in servers.items():
@@ -42,17 +28,20 @@ def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
             yield block("encryption-differs", "", what, remedy, can_override=True)
 
 
-def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], facts: HostFacts) -> Iterator[Finding]:
-    """Block if this host's API server cannot read all of the snapshot's objects.
-
-    ``stored_with`` names the encryption keys that the snapshot uses for each resource.
-    """
+def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    """Block if this host's API server cannot read all objects in the data."""
+    stored_with = data.stored_with
+    if stored_with is None:
+        what = f"whether its API server can decrypt {data.name}, whose keys are unknown"
+        yield unchecked("encryption-key", facts.host, what, "make sure that no key was removed from its configuration")
+        return
     rules = facts.member.trust.encryption
     is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
     if rules is None and (facts.api.encryption or (is_encrypted and not facts.api.client_ca)):
         source = facts.api.encryption or "its settings"
-        what = f"whether its API server has the snapshot's encryption keys: {source} cannot be read"
-        yield unchecked("encryption-key", facts.host, what, "compare it with what `snapshot inspect` shows")
+        what = f"whether its API server has {data.name}'s encryption keys: {source} cannot be read"
+        reference = "what `snapshot inspect` shows" if data.is_snapshot else "the one that last served that data"
+        yield unchecked("encryption-key", facts.host, what, f"compare it with {reference}")
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
@@ -65,13 +54,13 @@ def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], facts: HostFacts) 
         for key in set(keys) - available:
             missing.setdefault(key, []).append(resource)
     if unencrypted := missing.pop(IDENTITY, None):
-        what = f"the snapshot has unencrypted {join_names(unencrypted)}, which its API server cannot read"
+        what = f"{data.name} has unencrypted {join_names(unencrypted)}, which its API server cannot read"
         remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
         yield block("encryption-key", facts.host, what, remedy, can_override=True)
     if missing:
         uses = "; ".join(
             truncate_list([f"{key} for {join_names(resources)}" for key, resources in sorted(missing.items())])
         )
-        what = f"its API server lacks encryption keys of the snapshot: {printable(uses)}"
+        what = f"its API server lacks encryption keys of {data.name}: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
         yield block("encryption-key", facts.host, what, remedy, can_override=True)

@@ -2,29 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.etcd.legacy import is_too_old, needs_snapshot_for_hash
 from orchestrator.etcd.snapshot import SnapshotFacts
-from orchestrator.etcd.versions import format_version, minor_version, newest_version, split_version, startup_refusal
+from orchestrator.etcd.versions import (
+    Minor,
+    format_version,
+    split_version,
+    startup_refusal,
+)
 
 GIB = 1 << 30
 
 
-def check_etcd_settings(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
-    """Report etcd settings that would spoil the restored member: a forced new cluster, a small quota, or no vote."""
+def check_etcd_settings(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report etcd settings that would spoil the restored member: a forced new cluster, or no vote."""
     etcd = facts.member.config
     if etcd and etcd.forces_new_cluster:
         what = "its etcd is configured with --force-new-cluster: it forms a new single-member cluster at every start"
         yield block("force-new-cluster", host.name, what, "remove that flag from its manifest, unit or environment")
-    if etcd and snapshot and snapshot.size_bytes > etcd.quota_bytes:
-        what = f"the snapshot has {snapshot.size_bytes:,} bytes, but its etcd's quota is {etcd.quota_bytes:,}"
-        suggested = -(-snapshot.size_bytes * 3 // 2 // GIB) * GIB  # 1.5 times the size, rounded up to a whole GiB
-        remedy = f"set --quota-backend-bytes={suggested} on every master: over its quota, etcd is read-only"
-        yield block("quota", host.name, what, remedy, can_override=True)
     if facts.member.is_learner:
         what = "its member is a learner, which has no vote: the restore makes it a voter like the others"
         yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
@@ -69,44 +70,81 @@ def _requires_user(facts: HostFacts, snapshot: SnapshotFacts | None) -> bool:
     return bool(facts.member.live and facts.member.live.requires_user)
 
 
-def check_etcd_versions(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Block if a master's etcd cannot open the snapshot, or is older than the etcd that wrote the snapshot.
+def check_quota(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    etcd = facts.member.config
+    assert etcd is not None
+    if data.size_bytes is None:
+        what = f"whether {data.name} fits its etcd's quota: the size is unknown"
+        yield unchecked("quota", facts.host, what, "compare the database's size with --quota-backend-bytes")
+    elif data.size_bytes > etcd.quota_bytes:
+        what = f"{data.name} has {data.size_bytes:,} bytes, but its etcd's quota is {etcd.quota_bytes:,}"
+        suggested = -(-data.size_bytes * 3 // 2 // GIB) * GIB  # 1.5 times the size, rounded up to a whole GiB
+        remedy = f"set --quota-backend-bytes={suggested} on every master: over its quota, etcd is read-only"
+        yield block("quota", facts.host, what, remedy, can_override=True)
 
-    Also warn about an unfinished downgrade, and about etcd versions with known data bugs.
+
+def check_etcd_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    """Block if the master's etcd cannot open the data, or is older than the etcd that wrote it."""
+    installed = split_version(facts.member.starting_version)
+    if installed is None:
+        what = f"whether its etcd can start on {data.name}: its version is unknown"
+        reference = "`snapshot inspect`" if data.is_snapshot else "the version that last ran on that data"
+        yield unchecked("refused-version", facts.host, what, f"compare it with {reference}")
+    elif data.is_snapshot:
+        yield from _check_snapshot_version(facts.host, installed, data)
+    else:
+        yield from _check_member_version(facts.host, installed[:2], data)
+
+
+def _check_member_version(host: str, server: Minor, data: StoredData) -> Iterator[Finding]:
+    """Block any older etcd: it finds the cluster version in the WAL, and exits with "invalid downgrade".
+
+    A proper downgrade lowers the data's version first.
     """
-    written_version = newest_version(snapshot.cluster_version, snapshot.storage_version)
-    downgrade_target = minor_version(snapshot.downgrade_to or "")
-    for host, facts in masters:
-        installed = split_version(facts.member.version)
-        if installed is None:
-            if facts.member.config:
-                what = "whether its etcd can start on the snapshot: its version is unknown"
-                yield unchecked("refused-version", host.name, what, "compare it with `snapshot inspect`")
-            continue
-        server = installed[:2]
-        if refusal := startup_refusal(server, written_version, downgrade_target):
-            needed = written_version if written_version and written_version > server else downgrade_target or server
-            remedy = f"install etcd {format_version(needed)} on every master, or restore an older snapshot"
-            yield block("refused-version", host.name, refusal, remedy)
-        elif written_version and written_version > server and downgrade_target != server:
-            what = (
-                f"the snapshot was written by etcd {format_version(written_version)}, but etcd "
-                f"{format_version(installed)} is installed"
-            )
-            remedy = (
-                f"install etcd {format_version(written_version)} on every master; to go back anyway: "
-                "--override newer-version"
-            )
-            yield block("newer-version", host.name, what, remedy, can_override=True)
-        elif downgrade_target and downgrade_target != server:
-            what = (
-                f"the snapshot was taken during a downgrade to etcd {format_version(downgrade_target)}, "
-                "which the restored cluster will continue"
-            )
-            yield warn("downgrade", host.name, what, "after the restore: etcdctl downgrade cancel")
-        if reason := _known_data_bug(installed):
-            what = f"etcd {format_version(installed)} is installed, which {reason}"
-            yield warn("known-bad", host.name, what, "compare backups of several members, and update etcd afterwards")
+    written = data.etcd_version
+    if written is None:
+        what = f"whether etcd {format_version(server)} can start on {data.name}, whose version is unknown"
+        yield unchecked("refused-version", host, what, "make sure that no newer etcd has run on that data")
+        return
+    if written > server:
+        problem = "exits on newer data"
+    elif server > (written[0], written[1] + 1):
+        problem = "can upgrade only from the minor version before it"
+    else:
+        return
+    what = f"{data.name} is from etcd {format_version(written)}, but etcd {format_version(server)} would start, which {problem}"
+    remedy = f"first give every master the manifest or program of etcd {format_version(written)}"
+    yield block("refused-version", host, what, remedy, can_override=True)
+
+
+def _check_snapshot_version(host: str, installed: tuple[int, int, int], data: StoredData) -> Iterator[Finding]:
+    """Also warn about an unfinished downgrade, and about etcd versions with known data bugs."""
+    written_version = data.etcd_version
+    downgrade_target = data.downgrade_to
+    server = installed[:2]
+    if refusal := startup_refusal(server, written_version, downgrade_target):
+        needed = written_version if written_version and written_version > server else downgrade_target or server
+        remedy = f"install etcd {format_version(needed)} on every master, or restore an older snapshot"
+        yield block("refused-version", host, refusal, remedy)
+    elif written_version and written_version > server and downgrade_target != server:
+        what = (
+            f"the snapshot was written by etcd {format_version(written_version)}, but etcd "
+            f"{format_version(installed)} is installed"
+        )
+        remedy = (
+            f"install etcd {format_version(written_version)} on every master; to go back anyway: "
+            "--override newer-version"
+        )
+        yield block("newer-version", host, what, remedy, can_override=True)
+    elif downgrade_target and downgrade_target != server:
+        what = (
+            f"the snapshot was taken during a downgrade to etcd {format_version(downgrade_target)}, "
+            "which the restored cluster will continue"
+        )
+        yield warn("downgrade", host, what, "after the restore: etcdctl downgrade cancel")
+    if reason := _known_data_bug(installed):
+        what = f"etcd {format_version(installed)} is installed, which {reason}"
+        yield warn("known-bad", host, what, "compare backups of several members, and update etcd afterwards")
 
 
 def _known_data_bug(version: tuple[int, int, int]) -> str:
