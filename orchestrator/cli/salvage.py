@@ -59,6 +59,7 @@ def put_back(
     ],
     identity: options.Identity = None,
     dry_run: options.DryRun = False,
+    override: options.Override = None,
     without: options.Without = None,
     confirm: options.Confirm = None,
     host_timeout: options.HostTimeout = "",
@@ -86,9 +87,8 @@ def put_back(
         if not as_json:
             show(planned, session, as_json, print_put_back)
 
-    result = run_command(
-        putting_back.put_back, putting_back.PutBackRequest(archive, identity, dry_run, preview), session
-    )
+    request = putting_back.PutBackRequest(archive, identity, dry_run, preview, frozenset(override or ()))
+    result = run_command(putting_back.put_back, request, session)
     if isinstance(result, PutBackPlan):
         show(result, session, as_json, print_put_back)
     else:

@@ -79,13 +79,13 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
 def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signature:
     """Return the signature that Typer sees for one of the four commands.
 
-    The help for the run argument names that command's default, and only `rollback` has the `--override` option.
+    The help for the run argument names that command's default, and only `abort` and `rollback` have `--override`.
     """
     signature = inspect.signature(command, eval_str=True)
     parameters = dict(signature.parameters)
     argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.run_ids)
     parameters["run"] = parameters["run"].replace(annotation=Annotated[str | None, argument])
-    if kind != "rollback":
+    if kind not in ("abort", "rollback"):
         del parameters["override"]
     return signature.replace(parameters=list(parameters.values()))
 

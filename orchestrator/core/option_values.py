@@ -28,6 +28,7 @@ OVERRIDABLE = (
     "other-cluster",
     "quorum-healthy",
     "quota",
+    "refused-version",
     "runtime-down",
     "service-account-keys",
     "static-pod-port",

@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.late import (
     can_wait,
     missed_phases,
@@ -41,7 +41,7 @@ from orchestrator.core.runs.progress import (
 )
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.runs.status import missing_markers
-from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out
+from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out, with_way_past_steps
 from orchestrator.core.text import one_per_line
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
@@ -143,6 +143,9 @@ class Coordinator:
         if missing := missing_markers(self.plan, records, self.late):
             raise HaltedError(one_per_line("settle", [f"{host}: {reason}" for host, reason in missing.items()]))
         await self._upload_plan()
+        for host, markers in records.items():
+            if any(step_phase(marker.step) is PhaseName.START for marker in markers):
+                self._prober.started_earlier.add(host)
         # An undo starts from the state that another run left, so it must check its preconditions like a resumed run.
         self._runner.must_recheck = bool(any(records.values()) or self.plan.undoes)
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
@@ -228,7 +231,9 @@ class Coordinator:
             error = self._with_late_advice(
                 step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
             )
-            raise with_way_out(error, self.plan, phase.name) if steps_are_stuck(self.plan, phase, failed) else error
+            if steps_are_stuck(self.plan, phase, failed):
+                raise with_way_past_steps(error, self.plan, phase, failed, self._stragglers.hosts)
+            raise error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:
         return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_in_order(steps, phase))

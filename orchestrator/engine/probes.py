@@ -10,6 +10,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Plan, Probe, Query
 from orchestrator.core.proof.agreement import read_agreement_output
+from orchestrator.core.proof.exits import ExitWatch, as_final
 from orchestrator.core.proof.judges import judge_probe, needs_snapshots
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
 from orchestrator.engine.stop import StopState
@@ -26,6 +27,7 @@ class Prober:
         prefetched: For each host, a query that was sent together with a step to save a round trip. The entry holds the
             query, its output and the time at which the output arrived. Such output is used at most once, and only while
             it is recent.
+        started_earlier: The hosts on which an earlier attempt has begun to start the member.
     """
 
     plan: Plan
@@ -34,6 +36,7 @@ class Prober:
     stop: StopState
     hasher: SnapshotHasher | None = None
     prefetched: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
+    started_earlier: set[str] = field(default_factory=set)
 
     async def run_once(self, probe: Probe) -> ProbeVerdict:
         """Run all queries of the probe concurrently, and return the judge's verdict."""
@@ -94,7 +97,7 @@ class Prober:
         Polling stops in four cases:
 
         - The answer has been YES for ``probe.dwell_s`` seconds.
-        - The answer is WRONG, which waiting cannot fix.
+        - The answer is WRONG, which waiting cannot fix. It becomes WRONG if a member has exited for a lasting reason.
         - ``probe.wait_s`` seconds have passed, and the latest answer is not YES.
         - A stop is requested. The verdict can then be a YES that has not lasted long enough.
 
@@ -102,6 +105,7 @@ class Prober:
         earlier probe found the same condition to be true. If it is given, ``probe.dwell_s`` counts from that time.
         """
         deadline = self.clock.monotonic() + probe.wait_s
+        exits = ExitWatch(self.started_earlier)
         while True:
             verdict = await self.run_once(probe)
             now = self.clock.monotonic()
@@ -111,9 +115,10 @@ class Prober:
                 since = now
             if since is not None and now - since >= probe.dwell_s:
                 return verdict
-            should_give_up = self.stop.requested or (since is None and now >= deadline)
-            if verdict.answer is ProbeAnswer.WRONG or should_give_up:
+            if verdict.answer is ProbeAnswer.WRONG or self.stop.requested:
                 return verdict
+            if exits.is_hopeless(verdict, now) or (since is None and now >= deadline):
+                return as_final(verdict)
             on_poll(verdict)
             remaining_s = probe.poll_s if since is None else probe.dwell_s - (now - since)
             await self.clock.sleep(min(probe.poll_s, remaining_s))

@@ -83,8 +83,9 @@ class Stragglers:
             return results
         if not self._skips_automatically:
             return results
-        has_failed = results[-1].action_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
-        return () if has_failed or await self._skip_unreachable(hosts) else results
+        has_failed = results[-1].action_failed or results[-1].has_exited
+        is_skipped = has_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
+        return () if is_skipped or await self._skip_unreachable(hosts) else results
 
     async def wait_or_skip_stragglers(
         self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, _Result]

@@ -74,8 +74,10 @@ OUTSIDE_THE_PLAN = (
     "observe/head.sh",
     "observe/host.sh",
     "observe/is_finished.sh",
+    "observe/last_words.sh",
     "observe/leftovers.sh",
     "observe/run.sh",
+    "observe/stored_data.sh",
 )
 """Commands that no plan lists. They read a run's state, its leftover files and the size and checksum of a relayed
 file, or stop an attempt's heartbeat."""

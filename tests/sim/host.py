@@ -85,6 +85,9 @@ class SimHost:
         self.alive_at_s = 0.0
         self.pods_since_s = 0.0
         self.data_step = ""
+        self.data_version = ""  # of the old data; empty if it cannot be read
+        self.complaints: dict[str, str] = {}  # with which etcd exits, by the raft log of its data
+        self.last_words = ""
         self._boots_at_s = 0.0
         self.first_inode = 0
         self._observer = witness
@@ -234,7 +237,13 @@ class SimHost:
             if not self.disk.is_file(DB):
                 self.disk.create(DB, to_file(MemberHistory("new", EMPTY, ())))
                 self.disk.create(WAL, EMPTY)
-            pod.etcd = self.load(MEMBER)
+            etcd = self.load(MEMBER)
+            if complaint := self.complaints.get(etcd.log):
+                self.last_words = f"{asyncio.get_running_loop().time()} stderr F panic: {complaint}"
+                self.pod = None
+            else:
+                self.last_words = ""
+                pod.etcd = etcd
         except ValueError:  # a partial snapshot or a damaged database: the pod exits and restarts
             self.pod = None
 

@@ -13,6 +13,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource, RemoteSource
 from orchestrator.app.restore.undo import UndoKind, fence_and_replan, plan_undo
 from orchestrator.app.runs.execute import run_coordinator
+from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import require_run
 from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
@@ -24,7 +25,7 @@ from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push
 from orchestrator.core.plans.volumes import VOLUMES_DONE_OPTION
-from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.report.run_status import StatusSummary, summarize_status, with_exits
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import to_int
 from orchestrator.engine.coordinator import Coordinator
@@ -107,9 +108,10 @@ async def status(world: World, run: str) -> StatusSummary:
     cluster = _Laptop(world, LaptopLink(), frozenset()).cluster()
     state = await require_run(cluster, run)
     plan = await state.read_likely_plan(cluster)
-    return summarize_status(
+    summary = summarize_status(
         plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan)
     )
+    return with_exits(summary, await find_lasting_exits(cluster, plan, state.records))
 
 
 async def _run_on_new_laptop(

@@ -137,6 +137,8 @@ async def report_proof(world: World, host: SimHost, call: ScriptCall) -> int:
         "armed": armed,
         "witnessed": host.disk.text(f"{directory}/witnessed"),
     }
+    if host.last_words:
+        facts["last_words"] = host.last_words
     call.output += [fact(name, value) for name, value in facts.items()]
     return 0
 

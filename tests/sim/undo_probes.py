@@ -38,6 +38,16 @@ async def report_leftovers(world: World, host: SimHost, call: ScriptCall) -> int
     return 0
 
 
+async def report_stored_data(world: World, host: SimHost, call: ScriptCall) -> int:
+    call.print_line(fact("stored_versions", f"clusterVersion{host.data_version}"))
+    return 0
+
+
+async def report_last_words(world: World, host: SimHost, call: ScriptCall) -> int:
+    call.print_line(host.last_words)
+    return 0
+
+
 async def is_unstarted(world: World, host: SimHost, call: ScriptCall) -> int:
     steps = call["starts"].rpartition("/")[0]
     begun = [path for path in host.disk.files_under(steps) if path.endswith("/started")]
@@ -97,7 +107,7 @@ async def is_running(world: World, host: SimHost, call: ScriptCall) -> int:
 async def report_agreement(world: World, host: SimHost, call: ScriptCall) -> int:
     data, member = call["data"], call["member"]
     listing = f"{call['state']}/{call['run']}/returned"
-    facts = _member_facts(world, host, host.etcd, call["hash_at"]) if host.etcd else {}
+    facts = _member_facts(world, host, host.etcd, call["hash_at"]) if host.etcd else {"last_words": host.last_words}
     facts["files"] = "".join(f"{host.disk.stat(path)}\n" for path in host.disk.files_under(member))
     facts["armed"] = "".join(f"{name}\n" for name in SCHEDULE_FILES if host.disk.is_file(f"{data}/{name}"))
     if host.disk.is_file(listing):
@@ -124,6 +134,8 @@ UNDO_PROBES: dict[str, SimScript] = {
     "commit/is_untouched.sh": is_untouched,
     "keep/is_unchanged.sh": is_unchanged,
     "observe/leftovers.sh": report_leftovers,
+    "observe/last_words.sh": report_last_words,
+    "observe/stored_data.sh": report_stored_data,
     "observe/host.sh": observe,
     "start/is_equal.sh": report_agreement,
     "start/is_running.sh": is_running,

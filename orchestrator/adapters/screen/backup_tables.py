@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from rich.console import Console
 
+from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.layout import (
     print_lines,
     print_rows,
@@ -41,6 +42,8 @@ def print_put_back(console: Console, planned: PutBackPlan) -> None:
     print_rows(console, file_state_rows(planned.states, planned.not_in_archive))
     if not planned.plan:
         print_lines(console, ("nothing to write: every path is as in the archive",))
+    elif planned.plan.findings:
+        print_finding_rows(console, planned.plan.findings)
 
 
 def print_fleet(console: Console, result: FleetResult) -> None:

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import posixpath
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.stores.archive import write_host_archive
+from orchestrator.app.restore.replaced_files import check_replaced_files
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
@@ -33,14 +35,15 @@ from orchestrator.core.backups.host_changes import (
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
-from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
+from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner, written_paths
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import PutBackPlan
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.errors import RefusedError, UnreachableError, suggest_command
 
 _RUNNING_STATES = ("active", "activating", "reloading")
 
@@ -53,23 +56,26 @@ class PutBackRequest:
     identity: Path | None
     dry_run: bool
     preview: Callable[[PutBackPlan], None]
+    overrides: frozenset[str] = frozenset()
 
 
 async def put_back(request: PutBackRequest, session: Session) -> CompletedRun | PutBackPlan:
     cluster = await session.cluster()
-    planned = await plan_put_back(cluster, request.address, request.identity)
+    planned = await plan_put_back(cluster, request.address, request.identity, request.overrides)
     if request.dry_run or not planned.plan:
         return planned
-    request.preview(planned)
+    request.preview(replace(planned, plan=planned.plan.model_copy(update={"findings": ()})))  # the plan shows them
     await confirm_plan(session, planned.plan)
     return await run_plan(cluster, planned.plan, Attempt(RunOptions(identity=request.identity)))
 
 
-async def plan_put_back(cluster: Cluster, address: str, identity: Path | None = None) -> PutBackPlan:
+async def plan_put_back(
+    cluster: Cluster, address: str, identity: Path | None = None, overrides: frozenset[str] = frozenset()
+) -> PutBackPlan:
     """Plan to write the archived files that are missing or different on the masters, without changing anything.
 
-    ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, or if the
-    control plane is running on a host whose files would change.
+    ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, if the
+    control plane is running on a host whose files would change, or if it could not start on its data afterwards.
     """
     archive = await open_archive(address, identity, cluster)
     if archive.about.cluster != cluster.inventory.cluster:
@@ -82,12 +88,44 @@ async def plan_put_back(cluster: Cluster, address: str, identity: Path | None = 
     not_in_archive = tuple(name for name in names if name not in archive.files)
     if not changes:
         return PutBackPlan(states, not_in_archive)
+    found = await _check_archive(cluster, archive, observation.facts_by_host, changes)
+    findings = tuple(apply_overrides(finding, overrides) for finding in found)
+    refusals.refuse_blocked(findings)
     run, upload_bytes = new_run_id(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
     phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
     estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
     paths = {"snapshot_path": archive.address, "inventory_path": cluster.inventory_path}
     plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, observation.facts_by_host, phases, estimate)
-    return PutBackPlan(states, not_in_archive, plan.model_copy(update=paths))
+    return PutBackPlan(states, not_in_archive, plan.model_copy(update={**paths, "findings": findings}))
+
+
+async def _check_archive(
+    cluster: Cluster, archive: Archive, facts_by_host: Mapping[str, HostFacts], changes: Mapping[str, HostFileSet]
+) -> tuple[Finding, ...]:
+    async def read_archived(host: str, path: str) -> str | None:
+        return next(
+            (file.content.decode("utf-8", "replace") for file in archive.files[host] if file.path == path), None
+        )
+
+    paths = {host: change.paths for host, change in changes.items()}
+    return await check_replaced_files(cluster, facts_by_host, paths, read_archived)
+
+
+async def check_undo_put_back(
+    cluster: Cluster, undone: Plan, facts_by_host: Mapping[str, HostFacts]
+) -> tuple[Finding, ...]:
+    """Check the files that the put-back has set aside against the data, which may have been replaced since."""
+
+    async def read_saved(host: str, path: str) -> str | None:
+        directory, name = posixpath.split(path)
+        script = query_script("recover/keys.sh", {"file": f"{directory}/.kr-{undone.run}.{name}"})
+        output = await cluster.query(host, script)
+        if output.failure:
+            raise UnreachableError(f"{host}: cannot compare its files: {output.detail}", suggest_command("check"))
+        return output.text if output.exit_code == 0 else None
+
+    paths = {host.name: written_paths(undone, host.name) for host in cluster.inventory.hosts_to_stop}
+    return await check_replaced_files(cluster, facts_by_host, paths, read_saved)
 
 
 async def _compare_hosts(

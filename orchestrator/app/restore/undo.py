@@ -12,8 +12,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from orchestrator.app.restore.put_back import plan_undo_put_back
+from orchestrator.app.restore.put_back import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests
+from orchestrator.app.restore.stored_data import read_all_stored_data
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
 from orchestrator.app.runs.leftovers import find_leftovers
@@ -26,10 +27,13 @@ from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.start import check_abort, check_all_can_start, with_put_back_advice
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
@@ -38,7 +42,7 @@ from orchestrator.core.plans.undo.replacement import is_replacement, plan_unlock
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.runs.choices import with_choices_of
+from orchestrator.core.runs.choices import with_choices_of, with_overrides_of
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
@@ -72,6 +76,7 @@ class PlannedUndo:
         kind: The command that the operator typed.
         target: The run to undo, as it was when the undo was planned.
         other_runs: For `finish`, the ids of the other runs whose files are deleted too.
+        overrides: The blockers that the operator has overridden.
     """
 
     plan: Plan
@@ -79,6 +84,7 @@ class PlannedUndo:
     target: LoadedRun
     facts_by_host: Mapping[str, HostFacts]
     other_runs: tuple[str, ...] = ()
+    overrides: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +102,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks, so an id changes the plan.
         named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
-        next_step = suggest_command(planned.kind, *named, override=planned.plan.overrides)
+        next_step = suggest_command(planned.kind, *named, override=planned.overrides)
         return preview_plan(session, planned.plan, next_step)
     await confirm_plan(session, planned.plan, left_out=cluster.inventory.left_out)
     return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
@@ -184,13 +190,37 @@ async def _plan_undo(
         runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
     )
     plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
+    findings: list[Finding] = []
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
-        findings = rollback.check_rollback(undone, past.superseded_by if past else ())
-        plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings))
+        findings += rollback.check_rollback(undone, past.superseded_by if past else ())
+    if kind.reverts_a_run:
+        findings += await _check_start(plan, loaded, facts_by_host)
+    if undone.kind is PlanKind.RESTORE and is_released(undone, loaded.state.records):  # or no other run could start
+        findings = [with_put_back_advice(finding, runs) for finding in findings]
+    overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
+    plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
     if kind is PlanKind.FINISH:
         plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs, overridden)
+
+
+async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
+    """Check that the masters can start on the data that they have after an abort or a rollback."""
+    cluster = loaded.cluster
+    undone = loaded.plan
+    if undone.kind is PlanKind.PUT_BACK:
+        if not is_released(undone, loaded.state.records):  # nothing has started or changed the data since
+            return ()
+        return await check_undo_put_back(cluster, undone, facts_by_host)
+    if undo.phase(PhaseName.START) is None:
+        return ()
+    facts_by_host = with_planned_paths(facts_by_host, undone)
+    starting = {host.name: facts_by_host[host.name] for host in cluster.inventory.hosts_to_stop}
+    data_by_host = await read_all_stored_data(cluster, starting, "the old data", kept_by=undone.run)
+    if undo.kind is PlanKind.ABORT:
+        return tuple(check_abort(undone, starting, data_by_host))
+    return tuple(check_all_can_start(starting, data_by_host))
 
 
 def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
@@ -208,10 +238,11 @@ def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
         )
 
 
-def _with_findings(plan: Plan, findings: tuple[Finding, ...]) -> Plan:
+def _with_findings(plan: Plan, findings: tuple[Finding, ...], overridden: Sequence[str]) -> Plan:
     """Return the plan with these findings. Raises RefusedError if a finding is a blocker."""
     refuse_blocked(findings)
-    return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
+    overrides = tuple(dict.fromkeys((*plan.overrides, *overridden)))
+    return plan.model_copy(update={"findings": findings, "overrides": overrides})
 
 
 async def fence_and_replan(undo: PlannedUndo) -> Plan:
@@ -242,7 +273,7 @@ async def _observe_hosts(cluster: Cluster, undone: Plan) -> dict[str, HostFacts]
 
 
 def _suggest_again(undo: PlannedUndo) -> NextStep:
-    return suggest_command(undo.kind, undo.target.plan.run, override=undo.plan.overrides)
+    return suggest_command(undo.kind, undo.target.plan.run, override=undo.overrides)
 
 
 def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -298,7 +329,7 @@ async def _build_plan(
         volumes=plan.volumes,
     )
     if plan.had_quorum or kind is not PlanKind.ABORT:
-        return undo
+        return with_overrides_of(plan, undo) if kind.reverts_a_run else undo
     return with_choices_of(plan, undo)  # the cluster still needs that restore
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.diagnosis import diagnose_control_plane
+from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import (
     RunState,
     build_run_state,
@@ -23,7 +24,7 @@ from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.run_status import RunStatus, summarize_status
+from orchestrator.core.report.run_status import RunStatus, summarize_status, with_exits
 from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
@@ -46,11 +47,12 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     state, plan = run_and_plan
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
     outage, down = find_outage(plan, merge_events(events, state.events)), await down_in_run(cluster, state, plan)
+    summary = summarize_status(plan, state.records, state.claims, state.undone_by, outage, cluster.clock.time(), down)
     return RunStatus(
         plan,
         state.records,
         state.claims,
-        summarize_status(plan, state.records, state.claims, state.undone_by, outage, cluster.clock.time(), down),
+        with_exits(summary, await find_lasting_exits(cluster, plan, state.records)),
         events,
         state.undone_by,
         unreachable=tuple(sorted(cluster.connections.failures)),

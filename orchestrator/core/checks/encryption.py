@@ -53,14 +53,16 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         )
         for key in set(keys) - available:
             missing.setdefault(key, []).append(resource)
+    # A member's database is searched as a whole, with its former revisions and free pages.
+    doubt = "" if data.is_snapshot else "; if all those objects were rewritten since: --override encryption-key"
     if unencrypted := missing.pop(IDENTITY, None):
         what = f"{data.name} has unencrypted {join_names(unencrypted)}, which its API server cannot read"
         remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
-        yield block("encryption-key", facts.host, what, remedy, can_override=True)
+        yield block("encryption-key", facts.host, what, remedy + doubt, can_override=True)
     if missing:
         uses = "; ".join(
             truncate_list([f"{key} for {join_names(resources)}" for key, resources in sorted(missing.items())])
         )
         what = f"its API server lacks encryption keys of {data.name}: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
-        yield block("encryption-key", facts.host, what, remedy, can_override=True)
+        yield block("encryption-key", facts.host, what, remedy + doubt, can_override=True)

@@ -112,9 +112,9 @@ def _check_member_version(host: str, server: Minor, data: StoredData) -> Iterato
         problem = "can upgrade only from the minor version before it"
     else:
         return
-    what = f"{data.name} is from etcd {format_version(written)}, but etcd {format_version(server)} would start, which {problem}"
+    what = f"{data.name} is from etcd {format_version(written)}, but would run under {format_version(server)}"
     remedy = f"first give every master the manifest or program of etcd {format_version(written)}"
-    yield block("refused-version", host, what, remedy, can_override=True)
+    yield block("refused-version", host, f"{what}, which {problem}", remedy, can_override=True)
 
 
 def _check_snapshot_version(host: str, installed: tuple[int, int, int], data: StoredData) -> Iterator[Finding]:

@@ -174,6 +174,7 @@ class ProbeVerdict:
         no_hash_reason: Set if the verdict is about one member that cannot report its hash at the snapshot's revision.
             Such a member can be verified only by comparison with the other members.
         slow: The hosts that are reachable but did not respond in time.
+        exits: The log line of each member that has exited for a reason that waiting cannot cure, by host.
     """
 
     answer: ProbeAnswer
@@ -181,6 +182,7 @@ class ProbeVerdict:
     proof: Proof | None = None
     no_hash_reason: str = ""
     slow: tuple[str, ...] = ()
+    exits: dict[str, str] = field(default_factory=dict)
 
     @property
     def unreachable(self) -> tuple[str, ...]:

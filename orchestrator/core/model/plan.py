@@ -143,6 +143,7 @@ class Judge(StrEnum):
     """The function in ``core/proof/judges.py`` that evaluates the responses to a probe."""
 
     EXIT = "exit"  # every query exits with 0 for yes, or 1 for no
+    STARTED = "started"  # this member responds on its peer port
     MEMBER = "member"  # this member was restored: core/proof/restored.py
     AGREE = "agree"  # all members were restored and agree
     EQUAL = "equal"  # all members hold equal data, with a quorum: core/proof/agreement.py

@@ -13,7 +13,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Order, Phase, Push, Step
+from orchestrator.core.model.plan import Order, Phase, Plan, Push, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import RunHost
@@ -166,6 +166,14 @@ class PutBackUndoPlanner:
     def _undone_query(self, host: RunHost) -> Script:
         values = {"state": host.state, "undone": self.undone}
         return query_script("commit/is_old_files.sh", values, "every old file is back in its place")
+
+
+def written_paths(plan: Plan, host: str) -> tuple[str, ...]:
+    """Return the paths that a put-back writes on a host."""
+    for step in (step for phase in plan.phases for step in phase.steps):
+        if step.id == f"{StepName.COMMIT_FILES}/{host}" and isinstance(step.act, Script):
+            return tuple(step.act.values.get("paths", ()))
+    return ()
 
 
 def build_bare_hosts(inventory: Inventory, run: str) -> tuple[RunHost, ...]:

@@ -22,7 +22,7 @@ from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step, ToolFile
+from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import Master
@@ -30,6 +30,7 @@ from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.services import ServicePlanner
 from orchestrator.core.plans.steps import (
     call_step,
+    equal_data_probe,
     make_phase,
     probe_all,
     probe_one,
@@ -79,7 +80,12 @@ class RejoinPlanner:
         if return_manifest := self.distro.restore_etcd_manifest(failed.host, failed.facts, failed.run):
             steps.append(call_step(StepName.START_ADMIT, failed, "move etcd's manifest back", return_manifest))
         start = self.distro.etcd.start_etcd(failed.host, failed.facts)
-        steps.append(call_step(StepName.START_SERVICES, failed, "start the member", start))
+        start_step = call_step(StepName.START_SERVICES, failed, "start the member", start)
+        # The promotion runs on another host, where it would not see why the member has exited.
+        responds = Probe(
+            looks=equal_data_probe((failed,), {}, serving=True).looks, judge=Judge.STARTED, wait_s=timeouts.PROOF_WAIT_S
+        )
+        steps.append(start_step.model_copy(update={"done_if": responds}))
         steps += [self._promote_step()] if self.joins_as_learner else []
         return make_phase(
             PhaseName.START,

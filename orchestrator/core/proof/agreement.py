@@ -66,6 +66,12 @@ def read_agreement_output(text: str) -> AgreementOutput:
     )
 
 
+def judge_started(host: str, member: AgreementOutput) -> ProbeVerdict:
+    if member.cluster_id:
+        return ProbeVerdict(ProbeAnswer.YES)
+    return ProbeVerdict(ProbeAnswer.NO, {host: explain_no_response(member.fatal_log_line)})
+
+
 def judge_equal(
     members: Mapping[str, AgreementOutput], expect: Mapping[str, str], *, hashed: bool = True
 ) -> ProbeVerdict:

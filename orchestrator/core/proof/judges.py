@@ -9,14 +9,16 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import parse_http
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe
 from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.agreement import judge_equal, read_agreement_output
+from orchestrator.core.proof.agreement import judge_equal, judge_started, read_agreement_output
 from orchestrator.core.proof.api_queries import single_object
+from orchestrator.core.proof.exits import explain_lasting_exit
 from orchestrator.core.proof.restored import RestoreOutput, judge_cluster, judge_member
 from orchestrator.core.proof.snapshot_hashes import has_placeholder
 from orchestrator.core.text import join_lines, to_int
@@ -40,6 +42,17 @@ def judge_probe(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True)
         return ProbeVerdict(ProbeAnswer.UNKNOWN, unreachable, slow=slow)
     if probe.judge is Judge.EXIT:
         return _judge_exit(host_outputs)
+    verdict = _judge_members(probe, host_outputs, hashed=hashed)
+    if verdict.answer is not ProbeAnswer.NO:
+        return verdict
+    lines = {host: parse_facts(output.text).get("last_words", "") for host, output in host_outputs}
+    return replace(verdict, exits={host: line for host, line in lines.items() if explain_lasting_exit(line)})
+
+
+def _judge_members(probe: Probe, host_outputs: list[tuple[str, Output]], *, hashed: bool) -> ProbeVerdict:
+    if probe.judge is Judge.STARTED:
+        ((host, output),) = host_outputs
+        return judge_started(host, read_agreement_output(output.text))
     if probe.judge is Judge.EQUAL:
         return judge_equal(
             {host: read_agreement_output(output.text) for host, output in host_outputs}, probe.expect, hashed=hashed

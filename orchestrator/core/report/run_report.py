@@ -12,7 +12,7 @@ from typing import Literal
 
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, cost_warnings
 from orchestrator.core.report.documents import ResultDocument
@@ -154,7 +154,7 @@ def make_report(
         summary=summary,
         identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),
         lost=describe_losses(plan),
-        overrides=() if plan.kind is PlanKind.ABORT else plan.overrides,  # an abort only remembers its restore's
+        overrides=_own_overrides(plan),
         warnings=_warnings(plan),
         hosts=tuple(host.name for host in (*plan.inventory.hosts_to_stop, *plan.inventory.workers)),
         phases=tuple(phase.name.value for phase in plan.phases),
@@ -288,3 +288,10 @@ class WrittenReport(Summary):
 
     def lines(self) -> Lines:
         return tuple((path.rpartition(".")[2], path) for path in self.paths)
+
+
+def _own_overrides(plan: Plan) -> tuple[str, ...]:
+    if not plan.kind.reverts_a_run:
+        return plan.overrides
+    found = {finding.name for finding in plan.findings if finding.checked}
+    return tuple(name for name in plan.overrides if name in found)  # an undo also remembers those of its restore

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.core.hosts.host_facts import Claim
@@ -20,7 +20,7 @@ from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.core.runs.way_out import take_over_command, way_out_command
-from orchestrator.core.text import format_duration, join_names, pluralize, printable
+from orchestrator.core.text import format_duration, group_reasons, join_names, pluralize, printable
 from orchestrator.errors import NextStep, suggest_command
 
 
@@ -86,6 +86,17 @@ def summarize_status(
             sentence, (OperatorChoice(suggest_command("status", watch=True), "follows the run's progress"),), down=down
         )
     return StatusSummary(sentence, _choices(plan, records, phase.name), down=down)
+
+
+def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummary:
+    """Add why members cannot start, by host. `resume` alone then gets nowhere, so it comes last."""
+    if not exits or not summary.is_open:
+        return summary
+    choices = summary.choices
+    if choices[0].step.command == "resume":
+        choices = (*choices[1:], OperatorChoice(choices[0].step, "continues, if you have removed the cause"))
+    sentence = "; ".join((summary.sentence, *group_reasons(exits)))
+    return replace(summary, sentence=printable(sentence), choices=choices)
 
 
 def _describe_no_return(plan: Plan, name: PhaseName) -> str:

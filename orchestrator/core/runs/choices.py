@@ -31,6 +31,11 @@ def with_choices_of(restore: Plan, abort: Plan) -> Plan:
     return abort.model_copy(update={name: getattr(restore, name) for name in fields})
 
 
+def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
+    """Return the undo with the overrides that the restore needs again if it has to take over from the undo."""
+    return undo.model_copy(update={"overrides": tuple(name for name in restore.overrides if name != "quorum-healthy")})
+
+
 def absent_hosts(plan: Plan) -> list[str]:
     """Return the hosts that `--without` has left out of the plan."""
     return [host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)]

@@ -25,6 +25,7 @@ class StepResult:
         unreachable: The hosts that did not respond. A step's probes may also query hosts other than the step's own.
         slow: The hosts in ``unreachable`` that accepted a connection but did not respond in time.
         is_repeat: Whether the action had already run before the run was resumed.
+        has_exited: Whether the member that the step started has exited for a lasting reason.
     """
 
     step: Step
@@ -35,12 +36,20 @@ class StepResult:
     unreachable: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
     is_repeat: bool = False
+    has_exited: bool = False
 
     @classmethod
     def from_failed_probe(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepResult:
         reasons = (reason if host == step.host else f"{host}: {reason}" for host, reason in verdict.reasons.items())
         return cls(
-            step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.unreachable, verdict.slow
+            step,
+            False,
+            verdict.answer,
+            "; ".join(dict.fromkeys(reasons)),
+            outcome,
+            verdict.unreachable,
+            verdict.slow,
+            has_exited=bool(verdict.exits),
         )
 
     @classmethod

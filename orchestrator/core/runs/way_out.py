@@ -12,8 +12,9 @@ from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
+from orchestrator.core.runs.late import may_continue_without
 from orchestrator.core.runs.markers import RecordsByHost
-from orchestrator.core.runs.progress import PriorResult, judge_past
+from orchestrator.core.runs.progress import PriorResult, judge_past, suggest_resume
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import with_advice
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command
@@ -59,8 +60,10 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     choices = restore_choices(plan) | {"take_over": plan.run}
     if is_staged:  # the copy is already rolled forward
         choices |= {"snapshot": snapshot, "at": None, "wal": None}
-    if plan.kind is PlanKind.ROLLBACK:  # its overrides are not those of a restore
-        del choices["override"]
+    overrides = set(plan.overrides) - {"old-quorum", "superseded", "refused-version"}  # only an undo takes these
+    if phase is PhaseName.START:  # the members that did start may be a quorum
+        overrides.add("quorum-healthy")
+    choices["override"] = sorted(overrides)
     # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of
     # masters.
     if plan.kind is PlanKind.RESTORE or plan.inventory.left_out:
@@ -73,6 +76,17 @@ def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orch
     command = way_out_command(plan, phase)
     advice = f"if you cannot remove the cause and `resume`, {explain_way_out(command)}"
     return type(error)(with_advice(error.message, advice), command)
+
+
+def with_way_past_steps(
+    error: OrchestratorError, plan: Plan, phase: Phase, failed: Sequence[StepResult], late: Collection[str]
+) -> OrchestratorError:
+    """Return the error with its way out. If only a minority of members cannot start, the others can serve first."""
+    hosts = sorted({*late, *(result.step.host for result in failed)})
+    if phase.by_quorum and all(result.has_exited for result in failed) and may_continue_without(plan, hosts):
+        advice = "with --late the other masters serve now; remove the cause later, and `resume` again"
+        return type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
+    return with_way_out(error, plan, phase.name)
 
 
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:

@@ -35,7 +35,7 @@ from orchestrator.frozen import canonical_json
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd
 from tests.integration.templates.host import tree
-from tests.support import builders
+from tests.support import builders, snapshots
 from tests.support.age_keys import make_age_key
 
 NAME, AT_UTC = "contract-20261123t030007z", "2026-11-23T03:00:07Z"
@@ -191,3 +191,54 @@ async def test_foreign_or_invalid_archive_is_refused(declared: Inventory, archiv
                 Path(archive).write_bytes(b"SQLite format 3")
             with pytest.raises(UsageError):
                 await plan_put_back(cluster, name)
+
+
+def etcd_manifest(version: str, data: Path, member: snapshots.Member) -> str:
+    return f"""
+apiVersion: v1
+kind: Pod
+metadata: {{name: etcd, namespace: kube-system}}
+spec:
+  volumes: [{{name: data, hostPath: {{path: {data}}}}}]
+  containers:
+  - name: etcd
+    image: etcd:{version}
+    volumeMounts: [{{name: data, mountPath: /data}}]
+    command:
+    - etcd
+    - --name={member.name}
+    - --data-dir=/data
+    - --initial-advertise-peer-urls={member.peer_url}
+    - --initial-cluster={member.name}={member.peer_url}
+    - --advertise-client-urls={member.client_url}
+    - --listen-client-urls={member.client_url}
+"""
+
+
+async def test_put_back_and_its_undo_refuse_an_etcd_older_than_the_data(
+    declared: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.wait_for_cluster_version(member)
+    key, recipient = make_age_key(tmp_path / "key.txt")
+    monkeypatch.setenv(IDENTITY_FILE_VARIABLE, str(key))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "laptop"))
+    manifest = tmp_path / "master-1/etc/kubernetes/manifests/etcd.yaml"
+    archives = []
+    for version in ("3.3.0", snapshots.INSTALLED_VERSION):
+        manifest.write_text(etcd_manifest(version, tmp_path / "data", member))
+        archives.append((await save_archive(declared, tmp_path / version, recipient)).path)
+    older, fitting = archives
+    refusal = r"refused-version: master-1: .* would run under 3\.3.*--override refused-version"
+    async with open_cluster(declared) as cluster:
+        with pytest.raises(RefusedError, match=refusal):
+            await plan_put_back(cluster, older)
+        assert (await plan_put_back(cluster, older, overrides=frozenset({"refused-version"}))).plan
+    manifest.write_text(etcd_manifest("3.3.0", tmp_path / "data", member))
+    async with open_cluster(declared) as cluster:
+        planned = await plan_put_back(cluster, fitting)
+        assert planned.plan is not None
+        await run_plan(cluster, planned.plan)
+        with pytest.raises(RefusedError, match=refusal):
+            await undo.plan_undo(cluster, "rollback", None)

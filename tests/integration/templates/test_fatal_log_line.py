@@ -61,3 +61,9 @@ def test_container_log_and_journal_are_searched(started: FakeHost) -> None:
     started.program("docker", "exit 1")
     started.program("journalctl", f"echo '{FATAL}'")
     assert fatal_log_line(started) == f"{FATAL}\n"
+
+
+@WITHOUT_APPLETS
+def test_exit_is_forgotten_once_etcd_has_served(started: FakeHost) -> None:
+    write_log(started, FATAL, '... stderr F {"level":"info","msg":"ready to serve client requests"}')
+    assert fatal_log_line(started) == ""

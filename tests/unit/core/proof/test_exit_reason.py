@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
+from orchestrator.core.proof.exits import ExitWatch, explain_lasting_exit
 from orchestrator.core.proof.restored import MAX_REASON_CHARS, explain_no_response
 
 FATAL = (
@@ -29,3 +31,25 @@ def test_other_lines_are_shown_verbatim() -> None:
     assert explain_no_response(f"{line}\n") == f"etcd has exited: {line}"
     assert len(explain_no_response("x" * 5000)) < MAX_REASON_CHARS + 20
     assert explain_no_response("") == "no response on the peer port yet"
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        "listen tcp 10.0.0.1:2380: bind: address already in use",
+        "cannot fetch cluster info from peer urls",
+        "failed to verify flags: failed to resolve https://etcd0:2380",
+        "open /etc/etcd/peer.crt: no such file or directory",
+    ],
+)
+def test_exit_that_may_pass_is_not_lasting(error: str) -> None:
+    assert explain_lasting_exit(f"panic: {error}") is None
+
+
+def test_resumed_run_gives_up_only_after_a_new_exit() -> None:
+    watch = ExitWatch(started_earlier={"m1"})
+    old, new = (ProbeVerdict(ProbeAnswer.NO, exits={"m1": line}) for line in ("old", "new"))
+    assert not watch.is_hopeless(old, 0)
+    assert not watch.is_hopeless(old, 300)
+    assert not watch.is_hopeless(new, 301)
+    assert watch.is_hopeless(new, 330)

@@ -1,0 +1,77 @@
+"""Tell the exits of etcd that recur at every start from those that may pass.
+
+Only known complaints count as lasting. A port, a lock, a name, a peer or a file may be available at the next start.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+
+from orchestrator.core.hosts.logs import log_message
+from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
+from orchestrator.core.proof.restored import explain_no_response
+
+EXIT_GRACE_S = 20.0
+"""How long a member must stay down. kubelet tries again after ten seconds, perhaps with a newer manifest."""
+
+_PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
+_REMEDIES = (
+    (
+        r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content",
+        "give it the version of etcd that wrote the data",
+    ),
+    (
+        r"flag provided but not defined|invalid (boolean )?value .* for (flag )?-|verify(ing)? flags|"
+        r"conflicting environment variable|couldn't find local name",
+        "correct its flags, or it starts on no data at all",
+    ),
+    (
+        r"recover v3 backend|crc mismatch|invalid database|checksum error|freepages: |"
+        r"(tocommit|state\.commit).* out of range|already been bootstrapped|data inconsistency",
+        "its data is damaged, or does not fit its peers",
+    ),
+)
+
+
+def explain_lasting_exit(fatal_log_line: str) -> str | None:
+    """Return etcd's complaint and what it means, or None if waiting may help."""
+    message = log_message(fatal_log_line)
+    if _PASSING.search(message):
+        return None
+    for pattern, remedy in _REMEDIES:
+        if re.search(pattern, message):
+            return f"{explain_no_response(fatal_log_line)}; waiting will not help: {remedy}"
+    return None
+
+
+def as_final(verdict: ProbeVerdict) -> ProbeVerdict:
+    """Return the verdict with which a wait ends. If members cannot start, it names only those."""
+    if not verdict.exits:
+        return verdict
+    reasons = {host: explain_lasting_exit(line) or line for host, line in verdict.exits.items()}
+    return replace(verdict, answer=ProbeAnswer.WRONG, reasons=reasons)
+
+
+@dataclass(slots=True)
+class ExitWatch:
+    """Follows the verdicts of one wait.
+
+    Attributes:
+        started_earlier: The hosts whose member an earlier attempt has started. The operator may have removed the cause
+            since, so the line that such a host reports first does not count.
+    """
+
+    started_earlier: Collection[str]
+    _old_lines: dict[str, str] | None = None
+    _down_since_s: dict[str, float] = field(default_factory=dict)
+
+    def is_hopeless(self, verdict: ProbeVerdict, now_s: float) -> bool:
+        if verdict.answer is ProbeAnswer.UNKNOWN:
+            return False
+        if self._old_lines is None:
+            self._old_lines = {host: line for host, line in verdict.exits.items() if host in self.started_earlier}
+        down = [host for host, line in verdict.exits.items() if line != self._old_lines.get(host)]
+        self._down_since_s = {host: self._down_since_s.get(host, now_s) for host in down}
+        return any(now_s - since_s >= EXIT_GRACE_S for since_s in self._down_since_s.values())

@@ -1,0 +1,58 @@
+"""Whether masters can start on their own data."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.start import check_abort, check_all_can_start, check_can_start, check_changed_settings
+from orchestrator.core.hosts.host_facts import ApiServerFacts
+from orchestrator.core.hosts.stored_data import StoredData
+from orchestrator.core.hosts.trust import Trust
+from orchestrator.distros.encryption_file import read_encryption_rules
+from tests.support.builders import altered, masters, plan
+
+KEYS = "resources: [{resources: [secrets], providers: [{aescbc: {keys: [{name: a}]}}, {kms: {name: b}}]}]"
+DATA = StoredData("the old data", (3, 5), 1 << 20, {"secrets": ("aescbc a", "kms b")}, "1.33.0")
+MASTER = replace(
+    altered(masters(quorum=True)["master-1"], trust=Trust(encryption=read_encryption_rules(KEYS))),
+    api=ApiServerFacts(version="1.33.4"),
+    pods=(),
+)
+NEWER = {"master-1": replace(DATA, etcd_version=(3, 6))}
+
+
+@pytest.mark.parametrize(
+    ("change", "names"),
+    [
+        ({"etcd_version": (3, 4)}, []),
+        ({"etcd_version": (3, 3)}, ["refused-version"]),
+        ({"etcd_version": (3, 6)}, ["refused-version"]),
+        ({"size_bytes": 3 << 30}, ["quota"]),
+        ({"stored_with": {"secrets": ("aescbc c",)}}, ["encryption-key"]),
+        ({"kubernetes_version": "1.34.0"}, ["kubernetes-version"]),
+    ],
+)
+def test_data_that_does_not_fit_blocks(change, names):
+    assert [finding.name for finding in blockers(check_can_start(MASTER, replace(DATA, **change)))] == names
+
+
+def test_unknown_data_is_reported_as_unchecked():
+    assert [finding.checked for finding in check_can_start(MASTER, StoredData("it"))] == [False] * 3
+
+
+def test_half_upgraded_cluster_may_return():
+    hosts = {"master-1": MASTER, "master-2": replace(MASTER, api=ApiServerFacts(version="1.34.1"))}
+    assert not list(check_all_can_start(hosts, {"master-1": replace(DATA, kubernetes_version="1.34.1")}))
+
+
+def test_abort_is_blocked_only_if_etcd_has_changed():
+    restore = plan(views=masters(quorum=True))
+    assert [finding.severity for finding in check_abort(restore, {"master-1": MASTER}, NEWER)] == ["warn"]
+    assert blockers(check_abort(restore, {"master-1": altered(MASTER, manifest_sha256="edited")}, NEWER))
+
+
+def test_changed_files_are_blocked_only_for_what_they_break():
+    after = altered(MASTER, trust=Trust(encryption=read_encryption_rules(KEYS.replace("name: a", "name: z"))))
+    findings = check_changed_settings({"master-1": MASTER}, {"master-1": after}, NEWER)
+    assert [finding.name for finding in blockers(findings)] == ["encryption-key"]
