@@ -25,7 +25,9 @@ masters:
   hosts:
     cp-1: {address: 10.30.0.11}
     cp-2: {address: 10.30.0.12}
-    cp-3: {address: 10.30.0.13}
+    cp-3:
+      address: 10.30.0.13
+      # advertise_address: 10.31.0.13          # for `join` of an empty machine; default: by its route to the others
 
 workers:
   hosts:

@@ -1,13 +1,21 @@
-"""Parse the output of `observe/kubeadm_cluster.sh` and `observe/kubeadm_machine.sh`."""
+"""Parse the output of `observe/kubeadm_cluster.sh`, `observe/routes.sh` and `observe/kubeadm_machine.sh`."""
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from typing import Any
 
+from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
+from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.core.hosts.network import is_address, parse_names
+from orchestrator.core.hosts.node_marks import NodeMarks, Taint
+from orchestrator.core.hosts.parse_host import parse_disk
 from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine
 from orchestrator.distros.host_yaml import read_documents
+from orchestrator.distros.pod import ManifestError
+from orchestrator.distros.static_pods import read_static_pod
 from orchestrator.reasons import InvalidValueError
 
 _PRESENCE_CHECKS = ("FileAvailable-", "DirAvailable-")
@@ -23,18 +31,27 @@ def read_cluster(facts: Mapping[str, str], api_port: int) -> KubeadmCluster:
         raise InvalidValueError("its kubernetesVersion or controlPlaneEndpoint is not valid")
     if endpoint and not re.search(r":\d+$", endpoint):
         endpoint += f":{api_port}"
+    services = str(_lookup(document, "networking", "serviceSubnet") or "")
     defaults = KubeadmCluster(minor, endpoint)
     return KubeadmCluster(
         minor,
         endpoint,
         pki=str(_lookup(document, "certificatesDir") or defaults.pki).rstrip("/"),
         data=str(_lookup(document, "etcd", "local", "dataDir") or defaults.data).rstrip("/"),
-        api_flags=_flag_names(_lookup(document, "apiServer", "extraArgs")),
+        services=services if re.fullmatch(r"[\w.:/,]*", services) else "",
+        rendered=_rendered_pods(facts),
+        render_error=facts.get("render_error", "").strip()[:200],
+        allows_swap="false" in facts.get("fail_swap_on", ""),
         learner_gate=_lookup(document, "featureGates", "EtcdLearnerMode"),
         nodes=_node_names(facts.get("nodes", "")),
-        master_nodes=_node_names(facts.get("master_nodes", "")),
+        master_nodes=_master_nodes(facts.get("master_nodes", "")),
         answering=frozenset(facts.get("answering", "").split()),
     )
+
+
+def read_routes(facts: Mapping[str, str]) -> dict[str, str]:
+    sources = parse_names(facts.get("routes", ""))
+    return {target: addresses[0] for target, addresses in sources.items() if is_address(addresses[0])}
 
 
 def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
@@ -42,6 +59,10 @@ def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
     return KubeadmMachine(
         minors={name: minor for name in ("kubeadm", "kubelet") if (minor := _minor(facts.get(name, "")))},
         objections={name: text for name, text in errors if not name.startswith(_PRESENCE_CHECKS)},
+        was_checked="Running pre-flight checks" in facts.get("preflight", ""),
+        has_swap=bool(facts.get("swaps", "").strip()),
+        kubelet_flags=_extra_flags(facts.get("kubelet_extra_args", "")),
+        data_disk=parse_disk(facts.get("data_disk", "")),
         endpoint_addresses=frozenset(re.findall(r"(?m)^\S+", facts.get("endpoint_addresses", ""))),
         reaches_endpoint="reaches_endpoint" in facts,
         paths={path: digest for digest, path in re.findall(r"(?m)^(\w+)  (.+)", facts.get("paths", ""))},
@@ -54,11 +75,32 @@ def _lookup(document: Any, *keys: str) -> Any:
     return document
 
 
-def _flag_names(arguments: Any) -> frozenset[str]:
-    """`extraArgs` is a list since v1beta4, and a mapping before."""
-    if isinstance(arguments, list):
-        return frozenset(str(_lookup(argument, "name")) for argument in arguments)
-    return frozenset(arguments if isinstance(arguments, dict) else ())
+def _rendered_pods(facts: Mapping[str, str]) -> tuple[StaticPod, ...]:
+    try:
+        return tuple(read_static_pod(name, text) for name, text in facts.items() if name.startswith("rendered_"))
+    except ManifestError:
+        return ()
+
+
+def _extra_flags(assignments: str) -> FlagPairs:
+    value = assignments.rpartition("KUBELET_EXTRA_ARGS=")[2]
+    return extract_flags(re.sub("[\"']", "", value).split()[:MAX_FLAGS])
+
+
+def _master_nodes(text: str) -> dict[str, NodeMarks]:
+    """Parse lines with a Node's name, labels and taints. Raises ValueError."""
+    nodes = {}
+    for name, labels, taints in re.findall(r"(?m)^(\S+)\t([^\t\n]+)\t?(.*)", text):
+        try:
+            pairs = {key: str(value) for key, value in json.loads(labels).items()}
+            nodes[name] = NodeMarks(pairs, tuple(map(_taint, json.loads(taints or "[]"))))
+        except (AttributeError, TypeError, RecursionError) as error:
+            raise InvalidValueError("a Node's labels or taints are not valid") from error
+    return nodes
+
+
+def _taint(entry: Mapping[str, object]) -> Taint:
+    return Taint(*(str(entry.get(key, "")) for key in Taint._fields))
 
 
 def _minor(version: str) -> int:

@@ -24,6 +24,7 @@ from orchestrator.core.checks.join import (
     check_join_past_agent,
     healthy_peers,
 )
+from orchestrator.core.checks.join_settings import check_can_join, check_kept_settings
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.diagnosis.findings import with_remedy
 from orchestrator.core.hosts.distro import service_name
@@ -83,9 +84,13 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     refusals.refuse_claimed(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
     aided = has_agent and agent_can_join(facts_by_host, host)
-    join_findings = tuple(
-        apply_overrides(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided)
+    peers = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
+    join_findings = (
+        *check_join(facts_by_host, host, aided=aided),
+        *check_can_join(facts_by_host[host], peers),
+        *check_kept_settings(facts_by_host[host], peers),
     )
+    join_findings = tuple(apply_overrides(finding, overrides) for finding in join_findings)
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     if has_agent and not aided:
         join_findings += tuple(check_join_past_agent(cluster.inventory, facts_by_host, host))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.session import refusals
@@ -11,18 +11,23 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.core.checks.join import healthy_peers
+from orchestrator.core.checks.newcomer import check_newcomer, expected_settings, remaining_differences
 from orchestrator.core.checks.replacement import check_replacement, unexplained_members
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.network import peer_address, url_host
 from orchestrator.core.hosts.replacement import (
     KubeadmCluster,
     KubeadmMachine,
     Replacement,
+    api_server_flags,
+    bound_addresses,
     can_sponsor,
+    choose_address,
     generated_paths,
     is_empty,
     kubectl_values,
+    needed_paths,
     runtime_socket,
 )
 from orchestrator.core.hosts.start_requirements import format_requirements
@@ -31,11 +36,13 @@ from orchestrator.core.model.finding import Finding, apply_overrides, sort_findi
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.newcomer import plan_newcomer
 from orchestrator.core.plans.replacement import ReplacementPlanner, describe_removals
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.distros.kubeadm_facts import read_cluster, read_machine
+from orchestrator.distros.kubeadm_carry import carry_settings
+from orchestrator.distros.kubeadm_facts import read_cluster, read_machine, read_routes
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import RefusedError, suggest_command, suggest_variant
 from orchestrator.reasons import reason_for
@@ -55,10 +62,15 @@ async def plan_replacement(
     cluster = cluster.leave_out([name for name in masters if name not in (host, *peers)])
     cluster.reporter.note(f"{host} is empty: checking what kubeadm needs")
     new = await _examine(cluster, observed[host], peers, gone)
-    findings = _check(cluster, new, peers, overrides)
     run = new_run_id(cluster.clock)
+    ignores_objections = "kubeadm-preflight" in overrides
+    newcomer = plan_newcomer(new, run, ignores_objections=ignores_objections)
+    carried = carry_settings(newcomer, peers)
+    expected = expected_settings(new, carried.pods, carried.kubelet_flags)
+    findings = (*check_replacement(new, cluster.inventory, peers), *check_newcomer(new, expected, peers))
+    findings = _refuse_blocked(cluster, new, findings, overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
-    planner = ReplacementPlanner(new, healthy, cluster.distro, laptop_name(), "kubeadm-preflight" in overrides)
+    planner = ReplacementPlanner(new, healthy, cluster.distro, laptop_name(), carried.files, ignores_objections)
     facts_by_host = {**peers, host: new.expected_facts}
     return assemble_plan(
         cluster,
@@ -71,6 +83,7 @@ async def plan_replacement(
         overrides=tuple(sorted(overrides)),
         findings=findings,
         lost=describe_removals(new),
+        newcomer=newcomer.model_copy(update={"accepted": remaining_differences(new, expected)}),
     )
 
 
@@ -83,10 +96,10 @@ async def _observe(cluster: Cluster, masters: Collection[str], host: str) -> Obs
     return await cluster.observe(masters, all_must_answer=False)
 
 
-def _check(
-    cluster: Cluster, new: Replacement, peers: Mapping[str, HostFacts], overrides: frozenset[str]
+def _refuse_blocked(
+    cluster: Cluster, new: Replacement, findings: Iterable[Finding], overrides: frozenset[str]
 ) -> tuple[Finding, ...]:
-    findings = [apply_overrides(finding, overrides) for finding in check_replacement(new, cluster.inventory, peers)]
+    findings = [apply_overrides(finding, overrides) for finding in findings]
     try:
         refusals.refuse_blocked(findings)
     except RefusedError as error:
@@ -99,15 +112,32 @@ def _check(
 async def _examine(
     cluster: Cluster, facts: HostFacts, peers: Mapping[str, HostFacts], gone: Collection[str]
 ) -> Replacement:
-    sponsor = max(filter(can_sponsor, peers.values()), key=lambda peer: peer.api.port in peer.machine.listens)
-    kubeadm = await _query_cluster(cluster, sponsor)
+    host = cluster.inventory.host(facts.host)
+    sponsor = max(filter(can_sponsor, peers.values()), key=_suitability)
+    kubeadm, routes = await asyncio.gather(_query_cluster(cluster, sponsor), _query_routes(cluster, host.name, sponsor))
+    address = choose_address(host, facts, sponsor, routes) or ""
     machine, sponsor_machine, has_images = await asyncio.gather(
-        _query_machine(cluster, facts, sponsor, kubeadm),
-        _query_machine(cluster, sponsor, sponsor, kubeadm),
+        _query_machine(cluster, facts, address, sponsor, kubeadm),
+        _query_machine(cluster, sponsor, _advertised_address(cluster, sponsor), sponsor, kubeadm),
         _has_images(cluster, facts.host, sponsor),
     )
-    host = cluster.inventory.host(facts.host)
-    return Replacement(host, facts, machine, sponsor, sponsor_machine, kubeadm, gone, has_images)
+    return Replacement(host, facts, machine, sponsor, sponsor_machine, kubeadm, gone, has_images, routes)
+
+
+def _suitability(peer: HostFacts) -> tuple[bool, int]:
+    """Prefer a sponsor whose API server runs, and then the one with the largest quota."""
+    assert peer.member.config is not None
+    return peer.api.port in peer.machine.listens, peer.member.config.quota_bytes
+
+
+def _advertised_address(cluster: Cluster, sponsor: HostFacts) -> str:
+    declared = api_server_flags(sponsor).get("advertise-address")
+    return declared or peer_address(cluster.inventory.host(sponsor.host), sponsor)
+
+
+async def _query_routes(cluster: Cluster, host: str, sponsor: HostFacts) -> dict[str, str]:
+    values: ScriptValues = {"port": str(sponsor.api.port), "addresses": bound_addresses(sponsor)}
+    return read_routes(await _query(cluster, host, Script(file="observe/routes.sh", values=values)))
 
 
 async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster:
@@ -118,6 +148,9 @@ async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster
         "peer_ca": tls.ca,
         "peer_cert": tls.cert,
         "peer_key": tls.key,
+        "node": cluster.inventory.host(sponsor.host).node,
+        "address": _advertised_address(cluster, sponsor),
+        "port": str(sponsor.api.port),
         "urls": tuple(url for urls in sponsor.member.live.members.values() for url in urls),
     }
     facts = await _query(cluster, sponsor.host, Script(file="observe/kubeadm_cluster.sh", values=values))
@@ -128,14 +161,20 @@ async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster
 
 
 async def _query_machine(
-    cluster: Cluster, facts: HostFacts, sponsor: HostFacts, kubeadm: KubeadmCluster
+    cluster: Cluster, facts: HostFacts, address: str, sponsor: HostFacts, kubeadm: KubeadmCluster
 ) -> KubeadmMachine:
-    needed = (path for pod in sponsor.pods if pod.component for path in pod.files)
+    etcd = sponsor.member.config
+    assert etcd is not None
     values: ScriptValues = {
         "endpoint": kubeadm.endpoint,
         "endpoint_host": url_host(f"https://{kubeadm.endpoint}"),
-        "socket": runtime_socket(facts, sponsor),
-        "paths": (*kubeadm.shared_paths, *generated_paths(kubeadm.pki, f"{kubeadm.data}/member"), *needed),
+        "socket": runtime_socket(facts, sponsor, kubeadm.minor),
+        "format": kubeadm.api_version,
+        "address": address,
+        "port": str(sponsor.api.port),
+        "services": kubeadm.services,
+        "data": etcd.data,
+        "paths": (*kubeadm.shared_paths, *generated_paths(kubeadm.pki, etcd.member_path), *needed_paths(sponsor)),
     }
     return read_machine(await _query(cluster, facts.host, Script(file="observe/kubeadm_machine.sh", values=values)))
 

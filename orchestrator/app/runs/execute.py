@@ -22,6 +22,7 @@ from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.history import connect_for_run
+from orchestrator.app.runs.newcomer import with_settings_proof
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -111,6 +112,8 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     await verify_presumed_lost(cluster, plan)
     try:
         completed = await _run_attempt(cluster, plan, attempt)
+        if plan.newcomer:
+            completed = await with_settings_proof(cluster, plan.newcomer, completed)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
         raise

@@ -15,6 +15,7 @@ from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
 from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.app.runs.manifests import PlannedManifests
+from orchestrator.app.runs.newcomer import open_carried_settings
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -62,6 +63,8 @@ class PushSources:
         if change := self.plan.pushed_manifest(push):
             async with self._lock:
                 return BytesSource((await self._manifests.text(change)).encode())
+        if self.plan.newcomer and not push.source_host:
+            return await open_carried_settings(self.cluster, self.plan, self.plan.newcomer, push)
         if push.source_host and not (push.sha256 and self.snapshot):
             return await self._from_host(push)
         if self.plan.tool and push.sha256 == self.plan.tool.sha256:

@@ -10,6 +10,7 @@ from orchestrator.adapters.build import build_id
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import PlannedSettings
@@ -34,6 +35,7 @@ class OptionalPlanFields(TypedDict, total=False):
     snapshot: SnapshotFacts
     snapshot_path: str
     settings: PlannedSettings
+    newcomer: Newcomer
     replay: ReplayFacts | None
     inventory_path: str
     overrides: tuple[str, ...]

@@ -5,31 +5,35 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from orchestrator.core.checks.etcd import check_etcd_settings
 from orchestrator.core.checks.hosts import check_host_usable
-from orchestrator.core.checks.join import check_join
+from orchestrator.core.checks.join import check_join, check_join_disk_space
+from orchestrator.core.checks.join_settings import check_can_join
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import url_host
-from orchestrator.core.hosts.replacement import Replacement, api_server_flags, generated_paths
+from orchestrator.core.hosts.replacement import (
+    Replacement,
+    bound_addresses,
+    choose_address,
+    generated_paths,
+    needed_paths,
+)
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import join_names, printable
 
 _OLDEST_MINOR = 22
 """The first kubeadm that reads the configuration format v1beta3."""
-_DEFAULT_FLAG_PREFIXES = (
-    *("advertise-address", "allow-privileged", "authorization-mode", "client-ca-file", "enable-admission-plugins"),
-    *("enable-bootstrap-token-auth", "etcd-cafile", "etcd-certfile", "etcd-keyfile", "etcd-servers", "kubelet-client-"),
-    *("kubelet-preferred-address-types", "proxy-client-", "requestheader-", "secure-port", "service-account-issuer"),
-    *("service-account-key-file", "service-account-signing-key-file", "service-cluster-ip-range", "tls-cert-file"),
-    "tls-private-key-file",
-)
-"""The flags that kubeadm gives every API server (kubeadm, app/phases/controlplane/manifests.go)."""
 
 
 def check_replacement(new: Replacement, inventory: Inventory, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """``peers`` are the masters that have a quorum."""
     yield from _check_old_machines(new, inventory)
     yield from _check_quorum(new, inventory, peers)
+    yield from _check_address(new)
+    yield from _check_disk(new, peers)
+    yield from check_can_join(new.expected_facts, list(peers.values()))
+    yield from check_etcd_settings(inventory.host(new.sponsor.host), new.sponsor)  # the machine inherits them
     yield from _check_endpoint(new)
     yield from _check_packages(new)
     yield from _check_files(new)
@@ -62,7 +66,7 @@ def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Find
         is_own = node == new.node and node in (new.host.name, new.host.node)
         if node in in_use or not (is_own or node in new.cluster.master_nodes):
             yield block("members", name, f"the Node {printable(node)} is not that of a dead master", remedy)
-    for node in sorted(new.cluster.master_nodes - {*new.old_nodes, *(host.node for host in inventory.hosts)}):
+    for node in sorted(new.cluster.master_nodes.keys() - {*new.old_nodes, *(host.node for host in inventory.hosts)}):
         what = f"the Node {printable(node)} is of no host in the inventory, and stays"
         yield warn("old-members", "", what, "if it is gone for good, name it with --gone")
     for unknown in sorted(set(new.gone) - {*new.old_members, *new.old_members.values(), *new.old_nodes}):
@@ -94,6 +98,27 @@ def _without_old_members(facts: HostFacts, new: Replacement) -> HostFacts:
     return replace(facts, member=replace(facts.member, live=replace(live, members=members)))
 
 
+def _check_address(new: Replacement) -> Iterator[Finding]:
+    name = new.host.name
+    sponsor = new.sponsor.host
+    remedy = "in the inventory, set `advertise_address:` to the IP address at which the other masters reach it"
+    if choose_address(new.host, new.facts, new.sponsor, new.routes) is None:
+        yield block("peers", name, f"its address is unknown: it shows no route to etcd on {sponsor}", remedy)
+    elif new.address not in new.facts.machine.own_addresses:
+        yield block("peers", name, f"{new.address} is none of its own IP addresses", remedy)
+    elif unrouted := [address for address in bound_addresses(new.sponsor)[1:] if address not in new.routes]:
+        what = f"it shows no route to {join_names(unrouted)}, which the settings of {sponsor} name"
+        yield block("peers", name, what, "give it an address in that network, and install iproute2")
+
+
+def _check_disk(new: Replacement, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    if new.machine.data_disk is None:
+        what = f"the disk for {printable(new.etcd.data)} is not mounted"
+        yield block("data-volume", new.host.name, what, "mount it, or correct /etc/fstab")
+    # Like an agent, kubeadm needs no copy of etcd's binary, and keeps no old data.
+    yield from check_join_disk_space(new.host, {**peers, new.host.name: new.expected_facts}, aided=True)
+
+
 def _check_endpoint(new: Replacement) -> Iterator[Finding]:
     endpoint = new.cluster.endpoint
     change = (
@@ -123,6 +148,9 @@ def _check_packages(new: Replacement) -> Iterator[Finding]:
         if minor != wanted:
             what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"
             yield block("tools", name, what, f"install the cluster's version, 1.{wanted}")
+    if new.machine.minors.get("kubeadm") == wanted and not new.machine.was_checked:
+        what = "whether kubeadm accepts the machine: its checks did not start"
+        yield unchecked("kubeadm-preflight", name, what, "the run makes them before it changes the cluster")
     for check, text in new.machine.objections.items():
         what = printable(f"kubeadm objects ({check}): {text}")
         if check in new.sponsor_machine.objections and not check.startswith("Port-"):
@@ -146,19 +174,15 @@ def _check_files(new: Replacement) -> Iterator[Finding]:
     if absent := [path for path in shared if path not in model]:
         what = printable(f"kubeadm cannot issue certificates without {join_names(absent)}")
         yield block("missing-file", sponsor, what, "with an external CA, run `kubeadm join` yourself")
-    needed = {path: pod.component for pod in new.sponsor.pods if pod.component for path in pod.files}
+    needed = needed_paths(new.sponsor)
     extras = sorted(needed.keys() - {*shared, *generated})
     if missing := [f"{path} ({needed[path]})" for path in extras if path not in present]:
         what = printable(f"kubeadm does not bring what the control plane needs: {', '.join(missing)}")
         yield block("missing-file", name, what, f"copy that from {sponsor}", can_override=True)
-    encryption = new.sponsor.api.encryption
-    if encryption in present and present[encryption] != model.get(encryption):
-        what = f"{printable(encryption)} differs from that of {sponsor}: Secrets may be unreadable"
-        yield block("encryption-differs", name, what, f"copy it from {sponsor}", can_override=True)
 
 
 def _check_manifests(new: Replacement) -> Iterator[Finding]:
-    """Report what was added to the sponsor's static pods behind kubeadm's back."""
+    """Report the sponsor's static pods that are no part of the control plane."""
     name = new.host.name
     sponsor = new.sponsor.host
     present = {pod.file for pod in new.facts.pods}
@@ -166,13 +190,3 @@ def _check_manifests(new: Replacement) -> Iterator[Finding]:
         if not pod.component and pod.file not in present:
             what = f"kubeadm does not bring {printable(pod.path)}, which {sponsor} runs"
             yield warn("static-pod-missing", name, what, "if every master needs it, copy and adapt it")
-    flags = sorted(api_server_flags(new.sponsor).keys() - new.cluster.api_flags)
-    if edits := [f"--{flag}" for flag in flags if not flag.startswith(_DEFAULT_FLAG_PREFIXES)]:
-        yield block(
-            "kubeadm-config",
-            name,
-            printable(f"its API server would lack flags that {sponsor} has only in its manifest: {', '.join(edits)}"),
-            "add them to apiServer.extraArgs, and their mounts to extraVolumes: "
-            "kubectl -n kube-system edit configmap kubeadm-config; otherwise: --override kubeadm-config",
-            can_override=True,
-        )

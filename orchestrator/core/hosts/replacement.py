@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import posixpath
+import ipaddress
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, MemberFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent, node_name
-from orchestrator.core.hosts.network import is_loopback, url_host
+from orchestrator.core.hosts.flags import FlagPairs, input_files
+from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MemberFacts, VolumeFacts
+from orchestrator.core.hosts.kubelet import DOCKER, ControlPlaneComponent, StaticPod, node_name
+from orchestrator.core.hosts.network import is_address, is_loopback, url_host
+from orchestrator.core.hosts.node_marks import NodeMarks, inherited_marks
 from orchestrator.core.inventory.inventory import Host
 
 SHARED_FILES = (
@@ -27,6 +29,13 @@ _SOCKETS = {
     "crio": "unix:///var/run/crio/crio.sock",
     "docker": "unix:///var/run/cri-dockerd.sock",
 }
+_DOCKERSHIM_SOCKET = "/var/run/dockershim.sock"
+"""kubeadm recognizes dockershim by exactly this text (kubeadm 1.22, app/phases/kubelet/flags.go)."""
+_KUBELET_INPUTS = (
+    *("client-ca-file", "tls-cert-file", "tls-private-key-file", "cloud-config", "config-dir", "resolv-conf"),
+    *("image-credential-provider-config", "image-credential-provider-bin-dir"),
+)
+"""kubelet's flags for the files and directories that it reads, and that kubeadm does not write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +45,9 @@ class KubeadmCluster:
     Attributes:
         minor: The minor version of Kubernetes.
         endpoint: `HOST:PORT` of the control plane; empty if it has none.
-        api_flags: The names of the API server's `extraArgs`.
+        services: The subnets of Services.
+        rendered: The pods that kubeadm builds from the ConfigMap. If there are none, ``render_error`` says why.
+        allows_swap: Whether the configuration that kubeadm gives a new kubelet lets it run with swap.
         learner_gate: The feature gate EtcdLearnerMode, if it is set.
         answering: The peer URLs at which a member responds.
     """
@@ -45,16 +56,23 @@ class KubeadmCluster:
     endpoint: str
     pki: str = "/etc/kubernetes/pki"
     data: str = "/var/lib/etcd"
-    api_flags: frozenset[str] = frozenset()
+    services: str = ""
+    rendered: tuple[StaticPod, ...] = ()
+    render_error: str = ""
+    allows_swap: bool = False
     learner_gate: bool | None = None
     nodes: frozenset[str] = frozenset()
-    master_nodes: frozenset[str] = frozenset()
+    master_nodes: Mapping[str, NodeMarks] = field(default_factory=dict)
     answering: frozenset[str] = frozenset()
 
     @property
     def adds_learner(self) -> bool:
         """Whether a new member votes only once it has caught up (kubeadm, app/features/features.go)."""
         return self.minor >= 29 if self.learner_gate is None else self.learner_gate
+
+    @property
+    def api_version(self) -> str:
+        return "kubeadm.k8s.io/v1beta4" if self.minor >= 31 else "kubeadm.k8s.io/v1beta3"
 
     @property
     def shared_paths(self) -> tuple[str, ...]:
@@ -68,11 +86,18 @@ class KubeadmMachine:
     Attributes:
         minors: The minor versions of kubeadm and kubelet, if they are installed.
         objections: The errors of kubeadm's own checks, by the check's name.
+        was_checked: Whether kubeadm got as far as those checks.
+        kubelet_flags: The machine's KUBELET_EXTRA_ARGS, which come after kubeadm's flags.
+        data_disk: The disk for etcd's data; None if /etc/fstab has one that is not mounted.
         paths: Those of the requested paths that exist, each with its sha256 if it is a file.
     """
 
     minors: Mapping[str, int] = field(default_factory=dict)
     objections: Mapping[str, str] = field(default_factory=dict)
+    was_checked: bool = True
+    has_swap: bool = False
+    kubelet_flags: FlagPairs = field(default=(), repr=False)
+    data_disk: Disk | None = None
     endpoint_addresses: frozenset[str] = frozenset()
     reaches_endpoint: bool = False
     paths: Mapping[str, str] = field(default_factory=dict)
@@ -85,6 +110,7 @@ class Replacement:
     Attributes:
         gone: The members or Nodes that the operator has declared lost.
         has_images: Whether the machine is known to have the control plane's images.
+        routes: The address from which the machine reaches each of the sponsor's ``bound_addresses``.
     """
 
     host: Host
@@ -95,6 +121,7 @@ class Replacement:
     cluster: KubeadmCluster
     gone: Collection[str] = ()
     has_images: bool = False
+    routes: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def live(self) -> LiveMember:
@@ -110,16 +137,7 @@ class Replacement:
 
     @property
     def address(self) -> str:
-        """The machine's address in etcd's network, which need not be the one for SSH."""
-        listed = {url_host(url) for urls in self.live.members.values() for url in urls}
-        model = url_host(self._model.peer_url)
-
-        def suitability(address: str) -> tuple[bool, int, bool]:
-            shared = posixpath.commonprefix((address, model))
-            return address in listed, shared.count(".") + shared.count(":"), address == self.host.address
-
-        own = sorted(address for address in self.facts.machine.own_addresses if not is_loopback(address))
-        return max(own, key=suitability, default=self.host.address)
+        return choose_address(self.host, self.facts, self.sponsor, self.routes) or self.host.address
 
     @property
     def old_members(self) -> dict[str, str]:
@@ -132,18 +150,28 @@ class Replacement:
         return sorted(self.cluster.nodes & {self.node, *self.old_members, *self.gone})
 
     @property
+    def predecessors(self) -> list[str]:
+        """The masters' Nodes that the machine replaces: the one with its name or address, or else all old ones."""
+        old = [node for node in self.old_nodes if node in self.cluster.master_nodes]
+        if self.node in old:
+            return [self.node]
+        return [node for node in old if self.old_members.get(node) == self.etcd.peer_url] or old
+
+    @property
+    def marks(self) -> NodeMarks | None:
+        return inherited_marks(self.cluster.master_nodes, self.predecessors)
+
+    @property
     def etcd(self) -> EtcdConfig:
-        """The member as kubeadm will configure it (kubeadm, app/phases/etcd/local.go)."""
+        """The sponsor's member, at the URLs under which kubeadm adds it (kubeadm, app/phases/etcd/local.go)."""
         return replace(
-            self._model,
+            self.sponsor_etcd,
             member=self.node,
             peer_url=https_url(self.address, 2380),
             other_peer_urls=(),
             client_url=https_url(self.address, 2379),
             address=self.address,
             client_address=self.address,
-            data=self.cluster.data,
-            member_path=f"{self.cluster.data}/member",
         )
 
     @property
@@ -151,13 +179,14 @@ class Replacement:
         """The machine's facts after the join."""
         return replace(
             self.facts,
-            member=MemberFacts(self.etcd),
+            member=MemberFacts(self.etcd, trust=self.sponsor.member.trust, installed=self.sponsor.member.version),
+            volume=VolumeFacts(parent_disk=self.machine.data_disk),
             api=replace(self.sponsor.api, address=self.address),
             pods=tuple(pod for pod in self.sponsor.pods if pod.component),
         )
 
     @property
-    def _model(self) -> EtcdConfig:
+    def sponsor_etcd(self) -> EtcdConfig:
         assert self.sponsor.member.config is not None
         return self.sponsor.member.config
 
@@ -184,10 +213,58 @@ def generated_paths(pki: str, member_path: str) -> tuple[str, ...]:
     )
 
 
-def runtime_socket(facts: HostFacts, sponsor: HostFacts) -> str:
+def needed_paths(sponsor: HostFacts) -> dict[str, str]:
+    """Return the paths that a master with the sponsor's settings needs, each with the component that uses it."""
+    needed: dict[str, str] = {}
+    for pod in sponsor.pods:
+        if pod.component:
+            needed |= dict.fromkeys((*pod.files, *input_files(pod.etcd_settings or ())), pod.component.value)
+    for flag, value in sponsor.kubelet.flags or ():
+        if flag in _KUBELET_INPUTS and value.startswith("/"):
+            needed[value] = "kubelet"
+    return needed
+
+
+def bound_addresses(facts: HostFacts) -> tuple[str, ...]:
+    """Return the addresses on which a master's components listen, or that they advertise. etcd's come first."""
+    assert facts.member.config is not None
+    peer = url_host(facts.member.config.peer_url)
+    candidates = [peer, *facts.machine.resolves.get(peer, ())]
+    flags = list(facts.kubelet.flags or ())
+    for pod in facts.pods:
+        if pod.component:
+            flags += pod.etcd_settings or pod.flags
+    for flag, value in flags:
+        if flag.endswith(("address", "node-ip", "-urls")):
+            candidates += (url_host(item) or item for item in value.split(","))
+    return tuple(filter(_is_specific, dict.fromkeys(candidates)))
+
+
+def _is_specific(address: str) -> bool:
+    return is_address(address) and not is_loopback(address) and not ipaddress.ip_address(address).is_unspecified
+
+
+def choose_address(host: Host, facts: HostFacts, sponsor: HostFacts, routes: Mapping[str, str]) -> str | None:
+    """Return the machine's address in etcd's network: the declared one, its old member's, or that of its route."""
+    if host.advertise_address:
+        return host.advertise_address
+    assert sponsor.member.live is not None
+    listed = {url_host(url) for urls in sponsor.member.live.members.values() for url in urls}
+    if inherited := sorted(filter(_is_specific, listed & facts.machine.own_addresses)):
+        return inherited[0]
+    targets = bound_addresses(sponsor)
+    return routes.get(targets[0]) if targets else None
+
+
+def runtime_socket(facts: HostFacts, sponsor: HostFacts, minor: int) -> str:
     """Return the socket of the sponsor's runtime if the host runs that too. Otherwise kubeadm looks for one."""
     runtime = sponsor.kubelet.runtime
-    return _SOCKETS.get(runtime, "") if facts.machine.runtimes.get(f"{runtime}.service") == "active" else ""
+    if facts.machine.runtimes.get(f"{runtime}.service") != "active":
+        return ""
+    flags = dict(sponsor.kubelet.flags or ())
+    if runtime == DOCKER and minor < 24 and flags.get("container-runtime") != "remote":
+        return _DOCKERSHIM_SOCKET
+    return _SOCKETS.get(runtime, "")
 
 
 def api_server_flags(facts: HostFacts) -> dict[str, str]:

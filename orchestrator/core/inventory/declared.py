@@ -153,6 +153,11 @@ class HostDeclaration(Settings):
 
     address: Address = Field(description="IP address or DNS name that the laptop (or bastion) connects to.")
     node: Name | None = Field(None, description="Name of its Kubernetes Node. Default: found on the host.")
+    advertise_address: Address | None = Field(
+        None,
+        description="IP address of etcd and the API server, if `join` sets this machine up with kubeadm. "
+        "Default: its old member's address, or else the one from which it reaches the other masters.",
+    )
 
 
 class Group(_Model):

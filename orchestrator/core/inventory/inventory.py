@@ -53,6 +53,7 @@ class Host(Settings):
     role: Role
     address: Address
     node: Name
+    advertise_address: Address | None = None
 
 
 class Inventory(_Model):

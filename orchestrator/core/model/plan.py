@@ -18,6 +18,7 @@ from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.replay import ReplayFacts
@@ -36,7 +37,7 @@ PLAN_FORMAT = 4
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
-Format 4 adds ``settings``. An older release must not undo such a run, because it would leave the manifests behind.
+Format 4 adds ``settings`` and ``newcomer``. An older release that undid such a run would leave the manifests behind.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -315,6 +316,7 @@ class Plan(Frozen):
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
         settings: How the hosts' settings differ from the snapshot's, and which manifests the restore puts back.
+        newcomer: How the empty machine of a `join` gets its settings.
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
@@ -344,6 +346,7 @@ class Plan(Frozen):
     replay: ReplayFacts | None = None
     wal_hint: str = ""
     settings: PlannedSettings | None = None
+    newcomer: Newcomer | None = None
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()

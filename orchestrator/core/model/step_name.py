@@ -46,6 +46,7 @@ class StepName(StrEnum):
     STAGE_UNPACK = "stage.unpack"  # unpack the archive of `put-back`
     STAGE_CREDENTIALS = "stage.credentials"  # pack the shared keys and a token for an empty machine
     STAGE_INVITE = "stage.invite"  # make that token valid
+    STAGE_CARRY = "stage.carry"  # send another master's settings to the empty machine
     STAGE_KUBEADM = "stage.kubeadm"  # install the keys, and run kubeadm's checks
     RESOLVE_HOSTS = "resolve.hosts"  # add the peers to the hosts file
     STOP_HOLD = "stop.hold"  # set the hold
@@ -87,6 +88,7 @@ class StepName(StrEnum):
     START_SERVICES = "start.services"  # start the systemd units that run etcd
     START_PROMOTE = "start.promote"  # promote a learner; runs on a healthy master, not on the master that joins
     START_REVOKE = "start.revoke"  # undo stage.invite
+    START_LABEL = "start.label"  # label the Node of a new master
     START_DISMISS = "start.dismiss"  # remove the learner that commit.kubeadm has added
     START_VACATE = "start.vacate"  # rename the files that commit.kubeadm has written
     START_ANSWERS = "start.answers"  # wait until the member responds on its peer port

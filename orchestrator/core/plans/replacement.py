@@ -10,14 +10,13 @@ may already vote, and in a cluster of two the quorum depends on it.
 from __future__ import annotations
 
 import hashlib
-import json
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro, service_name
 from orchestrator.core.hosts.queries import client_values
-from orchestrator.core.hosts.replacement import SHARED_FILES, Replacement, kubectl_values, runtime_socket
+from orchestrator.core.hosts.replacement import SHARED_FILES, Replacement, kubectl_values
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step
 from orchestrator.core.model.script_header import ScriptValues
@@ -30,6 +29,7 @@ from orchestrator.core.plans.steps import (
     equal_data_probe,
     make_phase,
     probe_one,
+    query_script,
     release_step,
     script_step,
 )
@@ -38,12 +38,19 @@ from orchestrator.core.text import join_names
 
 @dataclass(frozen=True, slots=True)
 class ReplacementPlanner:
-    """``peers`` are the masters that have a quorum. With ``ignores_objections``, kubeadm's own checks only warn."""
+    """The planner for one empty machine.
+
+    Attributes:
+        peers: The masters that have a quorum.
+        settings: kubeadm's configuration and patches. They may hold secrets, so the plan has only their hash.
+        ignores_objections: Whether kubeadm's own checks only warn.
+    """
 
     new: Replacement
     peers: tuple[Master, ...]
     distro: Distro
     laptop: str
+    settings: bytes = field(repr=False)
     ignores_objections: bool = False
 
     def phases(self) -> tuple[Phase, ...]:
@@ -65,7 +72,7 @@ class ReplacementPlanner:
             ),
             make_phase(
                 PhaseName.START,
-                (revoke,),
+                (revoke, *self._label_steps()),
                 title="revoke the token, and prove that all members agree",
                 barrier=agreement,
             ),
@@ -119,6 +126,7 @@ class ReplacementPlanner:
             ),
             rerunnable=True,
         )
+        yield self._carry_step()
         yield script_step(
             StepName.STAGE_KUBEADM,
             joining,
@@ -127,9 +135,23 @@ class ReplacementPlanner:
                 **shared,
                 "endpoint": self.new.cluster.endpoint,
                 "token_id": self._token["token_id"],
-                "configuration": self._join_configuration(),
+                "ignored": "all" if self.ignores_objections else "",
             },
             timeout_s=timeouts.COPY_S,
+            rerunnable=True,
+        )
+
+    def _carry_step(self) -> Step:
+        joining = self._joining
+        path = f"{joining.run_dir}/credentials.settings"
+        sha256 = hashlib.sha256(self.settings).hexdigest()
+        is_received = query_script("stage/is_received.sh", {"path": path, "sha256": sha256}, "it has the settings")
+        return Step(
+            id=f"{StepName.STAGE_CARRY}/{joining.name}",
+            host=joining.name,
+            title=f"copy the settings of {self._sponsor.name}, with the machine's own name and address",
+            act=Push(path=path, sha256=sha256, size_bytes=len(self.settings)),
+            done_if=probe_one(joining, is_received),
             rerunnable=True,
         )
 
@@ -167,25 +189,11 @@ class ReplacementPlanner:
             rerunnable=True,
         )
 
-    def _join_configuration(self) -> str:
-        new = self.new
-        # These directories may hold `lost+found` or other pods. A check has made sure that no master's files are there.
-        directories = (new.cluster.data, "/etc/kubernetes/manifests")
-        accepted = [*new.machine.objections, *(f"DirAvailable-{path.replace('/', '-')}" for path in directories)]
-        document = {
-            "apiVersion": f"kubeadm.k8s.io/{'v1beta4' if new.cluster.minor >= 31 else 'v1beta3'}",
-            "kind": "JoinConfiguration",
-            "caCertPath": f"{new.cluster.pki}/ca.crt",
-            "discovery": {"file": {"kubeConfigPath": f"{self._joining.run_dir}/credentials/discovery.conf"}},
-            "controlPlane": {"localAPIEndpoint": {"advertiseAddress": new.address, "bindPort": new.sponsor.api.port}},
-            "nodeRegistration": {
-                "name": new.node,
-                "criSocket": runtime_socket(new.facts, new.sponsor),
-                "imagePullPolicy": "Never" if new.has_images else "IfNotPresent",
-                "ignorePreflightErrors": ["all"] if self.ignores_objections else accepted,
-            },
-        }
-        return json.dumps(document)
+    def _label_steps(self) -> Iterator[Step]:
+        """Kubeadm sets the taints. It cannot set labels, and kubelet may not give itself those of a role."""
+        if marks := self.new.marks:
+            values: ScriptValues = {**self._kubectl, "node": self.new.node, "changes": marks.label_changes}
+            yield script_step(StepName.START_LABEL, self._sponsor, "label the new Node", values, rerunnable=True)
 
 
 def delete_credentials_step(host: RunHost, undone: str = "") -> Step:
@@ -195,4 +203,4 @@ def delete_credentials_step(host: RunHost, undone: str = "") -> Step:
 
 def describe_removals(new: Replacement) -> tuple[str, ...]:
     members = (f"the dead member {key} at {url}" for key, url in new.old_members.items())
-    return (*members, *(f"the Node {node}, with its labels and taints" for node in new.old_nodes))
+    return (*members, *(f"the Node {node}, with its annotations" for node in new.old_nodes))

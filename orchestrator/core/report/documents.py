@@ -84,6 +84,7 @@ class ResultDocument(Document):
         old_data: The path at which each master keeps its old etcd data, by host.
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
+        peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
     """
 
     kind: Literal["result"] = "result"
@@ -106,6 +107,7 @@ class ResultDocument(Document):
     old_data: dict[str, str]
     hosts_file_kept: tuple[str, ...]
     report: str
+    peer_settings: str | None = None
     down: StillDown = Field(default_factory=dict)
 
 

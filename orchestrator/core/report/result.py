@@ -43,6 +43,7 @@ class CompletedRun(Summary, Suggesting):
         error: Set if workers did not become Ready, if the API servers failed their check, or if pods still have
             watches from before the restore.
         report: The path of the HTML report.
+        peer_settings: How the settings of a machine that has joined compare with its sponsor's.
     """
 
     plan: Plan
@@ -52,6 +53,7 @@ class CompletedRun(Summary, Suggesting):
     served: ApiCheckResult | None = None
     error: OrchestratorError | None = None
     report: str = ""
+    peer_settings: str | None = None
 
     def lines(self) -> Lines:
         plan = self.plan
@@ -67,6 +69,8 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
             lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
         lines += _settings_lines(plan)
+        if self.peer_settings:
+            lines.append(("settings", self.peer_settings))
         lines += api_check_lines(served) if served else ()
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
@@ -109,6 +113,7 @@ class CompletedRun(Summary, Suggesting):
             old_data=old_data_paths(plan),
             hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
             report=self.report,
+            peer_settings=self.peer_settings,
             down=down_json(result.down),
         )
 

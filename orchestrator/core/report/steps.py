@@ -101,6 +101,8 @@ def describe_action(plan: Plan, step: Step) -> str:
             return shell_line(plan.command(script).words)
         case Push() as push if plan.pushed_manifest(push):
             return f"push the old manifest to {shell_line((push.path,))}"
+        case Push(source_host="") as push if plan.newcomer:
+            return f"push kubeadm's configuration and patches to {shell_line((push.path,))}"
         case Push() as push:
             source = f"{push.source_host}:{push.source_path}" if push.source_host else plan.snapshot_path
             amount = f" ({format_size(push.size_bytes)})" if push.size_bytes else ""

@@ -13,6 +13,7 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
+{% include "host/lib/facts/parent_disk.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/etcd/restore_tools.sh" %}
@@ -41,15 +42,6 @@ disk_facts() {
         fact parent_device stat -c '%d' "${data%/*}" # the device of the parent directory
     fi
 }
-
-parent_disk() ( # Prints the disk on which DATA would be created, or nothing if its own disk is not mounted.
-    findmnt --fstab --noheadings --list --output TARGET | while read -r mount_point; do
-        case $data/ in "${mount_point%/}"/*) mountpoint -q "$mount_point" || exit 1 ;; esac
-    done || exit 0
-    parent=$data
-    until [ -e "$parent" ] || [ -L "$parent" ]; do parent=$(dirname "$parent"); done
-    if [ -d "$parent" ]; then df -P -k "$parent" | tail -n 1; fi
-)
 
 peer_facts() {
     fact peer_members query_peer /members

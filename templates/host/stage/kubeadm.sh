@@ -1,10 +1,11 @@
 # Installs the cluster's shared FILES in PKI, and lets kubeadm check this machine and pull the images. Starts nothing.
-# values: pki endpoint token_id configuration files...
-#   configuration   kubeadm's JoinConfiguration, which refers to the token's file
+# values: pki endpoint token_id [ignored] files...
+#   ignored                    `all` if kubeadm's checks only warn
+#   RUN/credentials.settings   kubeadm's configuration and patches; each line is a file's name and its content
 {% include "host/lib/run/act.sh" %}
 {% include "host/lib/kubernetes/kubeadm_join.sh" %}
 folder=$STATE/$RUN/credentials
-mkdir -p "$folder" || exit 1
+mkdir -p "$folder/patches" || exit 1
 (umask 022 && mkdir -p "$pki/etcd") || exit 1
 for file; do
     if [ -e "$pki/$file" ]; then continue; fi
@@ -30,6 +31,8 @@ contexts:
   context: {cluster: cluster, user: token}
 current-context: join
 END
-printf '%s\n' "$configuration" >"$folder/kubeadm.json" || exit 1
-sync "$folder/discovery.conf" "$folder/kubeadm.json" "$folder" || exit 1
-kubeadm_join phase preflight
+while read -r name content; do
+    echo "$content" >"$folder/$name" || exit 1
+done <"$folder.settings" || exit 1
+sync "$folder/discovery.conf" "$folder/kubeadm.json" "$folder"/patches/* "$folder/patches" "$folder" || exit 1
+kubeadm_join phase preflight ${ignored:+--ignore-preflight-errors "$ignored"}

@@ -3,6 +3,7 @@
 import time
 
 from tests.e2e.lab.commands import each
+from tests.e2e.real.edits import assert_has_edits, edit_node, edit_settings
 from tests.e2e.real.observers import informers, outlived, probe, unsettled
 from tests.e2e.real.orders import back_up
 from tests.e2e.real.reinstall import assert_all_masters_vote, reinstall, trust_host_key
@@ -18,6 +19,8 @@ def test_no_acknowledged_write_is_lost_when_all_databases_are_destroyed(scene, l
         with writer(real, "default") as acknowledged:
             real.wait(lambda: len(acknowledged) >= WRITES, "acknowledged writes")
             each(real.hosts.masters, lambda host: real.damage_database(host.name))
+        # For the join below. Here the edits cost no time, because the restore restarts everything anyway.
+        each(real.hosts.masters, lambda host: edit_settings(real, host.name))
         with laptop.start("restore", *scene.confirmed, "--snapshot", backup, "--at", "end") as process:
             process.until(" start: ")
             start_s = time.time()
@@ -36,10 +39,13 @@ def test_an_empty_machine_replaces_a_dead_master(scene, laptop):
     real = scene.real
     master = real.hosts.masters[-1]
     secrets = real.objects("secrets").keys()
+    edit_node(real, master.name)
     reinstall(real, master)
     trust_host_key(real, master.name)
-    laptop.json("join", master.name, *scene.confirmed)
+    joined = laptop.json("join", master.name, *scene.confirmed)
+    assert joined["peer_settings"] == f"equal to those of {real.hosts.masters[0].name}"
     assert_all_masters_vote(real)
+    assert_has_edits(real, master.name)
     assert scene.texts(master.name) == scene.later
     assert real.objects("secrets").keys() == secrets, "the token is not revoked"
     for host in real.hosts.masters:

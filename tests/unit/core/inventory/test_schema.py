@@ -83,7 +83,7 @@ def test_examples_show_every_key() -> None:
     models = [schema, *schema["$defs"].values()]
     keys = {key for model in models for key in model.get("properties", {})}
     directory = Path(__file__).parents[4] / "inventories"
-    text = (directory / "kublr.yml").read_text() + (directory / "systemd.yml").read_text()
+    text = "".join((directory / f"{name}.yml").read_text() for name in ("kublr", "kubeadm", "systemd"))
     assert sorted(key for key in keys if f"{key}:" not in text) == []
 
 

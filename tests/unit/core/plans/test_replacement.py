@@ -8,7 +8,7 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.replacement import check_replacement
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.findings import with_remedy
-from orchestrator.core.hosts.host_facts import Claim, HostFacts, MachineFacts
+from orchestrator.core.hosts.host_facts import Claim, Disk, HostFacts, MachineFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine, Replacement
 from orchestrator.core.model.call import Script
@@ -37,8 +37,10 @@ API_SERVER = StaticPod(
     flags=(("encryption-provider-config", ENCRYPTION),),
     files=(ENCRYPTION, "/etc/kubernetes/pki/apiserver.crt"),
 )
-CLUSTER = KubeadmCluster(34, "cp:6443", api_flags=frozenset({"encryption-provider-config"}))
-MACHINE = KubeadmMachine({"kubeadm": 34, "kubelet": 34}, reaches_endpoint=True, paths={ENCRYPTION: "a"})
+CLUSTER = KubeadmCluster(34, "cp:6443")
+MACHINE = KubeadmMachine(
+    {"kubeadm": 34, "kubelet": 34}, reaches_endpoint=True, paths={ENCRYPTION: "a"}, data_disk=Disk("sda", 1 << 40)
+)
 
 
 def replacement(listed=None, *, learners=(), gone=(), alive=(), cluster=None, **machine):
@@ -50,7 +52,7 @@ def replacement(listed=None, *, learners=(), gone=(), alive=(), cluster=None, **
         HOST,
         HostFacts(HOST.name, MachineFacts(own_addresses=frozenset({"172.17.0.1", HOST.address}))),
         replace(MACHINE, **machine),
-        altered(sponsor, live=live, pods=pods, encryption=ENCRYPTION, renewal=KUBEADM.renewal),
+        altered(sponsor, live=live, pods=pods, renewal=KUBEADM.renewal),
         replace(
             MACHINE,
             paths=dict.fromkeys((ENCRYPTION, *CLUSTER.shared_paths), "a"),
@@ -58,6 +60,7 @@ def replacement(listed=None, *, learners=(), gone=(), alive=(), cluster=None, **
         ),
         replace(CLUSTER, answering={sponsor.member.config.peer_url, *alive}, **cluster or {}),
         gone,
+        routes={INVENTORY.host("master-1").address: HOST.address},
     )
 
 
@@ -67,7 +70,7 @@ def findings(new):
 
 def phases(new):
     peers = build_masters(inventory(1), {"master-1": new.sponsor}, RUN)
-    return ReplacementPlanner(new, peers, KUBEADM, LAPTOP).phases()
+    return ReplacementPlanner(new, peers, KUBEADM, LAPTOP, b"settings").phases()
 
 
 def step_names(planned):
@@ -93,9 +96,11 @@ def step_names(planned):
         (replacement(objections={"Swap": "on"}), ""),
         (replacement(objections={"Port-10250": "in use"}), "kubeadm-preflight"),
         (replacement(paths={}), "missing-file"),
-        (replacement(paths={ENCRYPTION: "b"}), "encryption-differs"),
-        (replacement(cluster={"api_flags": set()}), "kubeadm-config"),
-        (replacement(paths={ENCRYPTION: "a", "/var/lib/etcd/member": "other"}), "not-empty"),
+        (replacement(data_disk=Disk("sda", 1 << 20)), "disk"),
+        (replacement(data_disk=None), "data-volume"),
+        (replace(replacement(), routes={}), "peers"),
+        (replace(replacement(), host=HOST.model_copy(update={"advertise_address": "10.9.9.9"})), "peers"),
+        (replacement(paths={ENCRYPTION: "a", replacement().etcd.member_path: "other"}), "not-empty"),
         (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "b"}), "not-empty"),
         (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "a"}), ""),
     ],
@@ -105,7 +110,7 @@ def test_blockers(new, blocker):
 
 
 def test_other_static_pods_are_named():
-    (finding,) = findings(replacement())
+    (finding,) = (finding for finding in findings(replacement()) if finding.name == "static-pod-missing")
     assert "kube-vip.yaml" in finding.what
 
 
@@ -128,10 +133,9 @@ def test_unlock_revokes_the_token_and_never_stops_a_voter(learners, is_emptied):
     assert ("start.vacate" in names) is is_emptied
 
 
-@pytest.mark.parametrize("arguments", ["{audit-log-path: x}", "[{name: audit-log-path, value: x}]"])
-def test_both_formats_of_kubeadms_configuration_are_read(arguments):
-    text = f"{{kubernetesVersion: v1.30.2, controlPlaneEndpoint: cp, apiServer: {{extraArgs: {arguments}}}}}"
-    assert read_cluster({"configuration": text}, 6443) == KubeadmCluster(30, "cp:6443", api_flags={"audit-log-path"})
+def test_the_endpoint_gets_the_api_servers_port():
+    text = "{kubernetesVersion: v1.30.2, controlPlaneEndpoint: cp}"
+    assert read_cluster({"configuration": text}, 6443) == KubeadmCluster(30, "cp:6443")
 
 
 def test_check_suggests_the_join_of_a_renamed_machine():

@@ -1,0 +1,61 @@
+"""Change kubeadm's masters as operators do, without telling kubeadm, and judge whether a new master has it all."""
+
+from __future__ import annotations
+
+import json
+
+import yaml
+
+from tests.e2e.real.cluster import RealCluster
+
+_FLAGS = {
+    "etcd": {"quota-backend-bytes": str(4 << 30)},
+    "kube-apiserver": {
+        "enable-admission-plugins": "NodeRestriction,ExtendedResourceToleration",
+        "audit-log-path": "/var/log/edited/audit.log",
+    },
+}
+_TAINT = {"key": "rack", "value": "old", "effect": "PreferNoSchedule"}
+
+
+def edit_settings(real: RealCluster, host: str) -> None:
+    """Edit the manifests, which restarts their pods. kubelet takes its new flags when it next starts."""
+    machines = real.machines
+    for component, flags in _FLAGS.items():
+        path = f"/etc/kubernetes/manifests/{component}.yaml"
+        pod = yaml.safe_load(machines.read(host, path))
+        (container,) = pod["spec"]["containers"]
+        kept = [word for word in container["command"] if word[2:].partition("=")[0] not in flags]
+        container["command"] = kept + [f"--{name}={value}" for name, value in flags.items()]
+        mount = {"name": "edited", "mountPath": "/var/log/edited"}
+        if mount not in container["volumeMounts"]:
+            container["volumeMounts"].append(mount)
+            source = {"path": "/var/log/edited", "type": "DirectoryOrCreate"}
+            pod["spec"]["volumes"].append({"name": "edited", "hostPath": source})
+        machines.write(host, path, yaml.safe_dump(pod))
+    machines.write(host, "/etc/default/kubelet", f"KUBELET_EXTRA_ARGS={' '.join(_kubelet_flags(real, host))}\n")
+
+
+def edit_node(real: RealCluster, host: str) -> None:
+    labels = {"node-role.kubernetes.io/ingress": "", "node.kubernetes.io/exclude-from-external-load-balancers": None}
+    patch = {"metadata": {"labels": labels}, "spec": {"taints": [_TAINT]}}
+    real.kubectl("patch", "node", host, "--type=merge", "--patch", json.dumps(patch))
+
+
+def assert_has_edits(real: RealCluster, host: str) -> None:
+    for component, flags in _FLAGS.items():
+        assert {f"--{name}={value}" for name, value in flags.items()} <= _command_line(real, host, component)
+    assert set(_kubelet_flags(real, host)) <= _command_line(real, host, "kubelet")
+    assert real.machines.succeeds(host, ["test", "-e", "/var/log/edited/audit.log"])
+    node = json.loads(real.kubectl("get", "node", host, "--output=json"))
+    assert "node-role.kubernetes.io/ingress" in node["metadata"]["labels"]
+    assert "node.kubernetes.io/exclude-from-external-load-balancers" not in node["metadata"]["labels"]
+    assert [taint for taint in node["spec"]["taints"] if taint["key"] != "node.kubernetes.io/not-ready"] == [_TAINT]
+
+
+def _kubelet_flags(real: RealCluster, host: str) -> list[str]:
+    return ["--max-pods=77", f"--node-ip={real.machines.addresses[host]}"]
+
+
+def _command_line(real: RealCluster, host: str, program: str) -> set[str]:
+    return set(real.machines.exec(host, ["pgrep", "--list-full", "--exact", program]).split())
