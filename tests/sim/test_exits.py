@@ -47,7 +47,6 @@ def test_rollback_stops_waiting_and_leads_back_to_a_serving_cluster():
         assert asyncio.get_running_loop().time() - began_s < 200
         assert DOWNGRADE in session.error.message
         summary = await status(world, session.run)
-        print(session.error.message, summary)
         assert DOWNGRADE in summary.sentence
         assert summary.choices[0].step == session.error.next_step
         return session
@@ -82,7 +81,6 @@ def test_others_serve_without_one_member_that_exits():
         broken = world.masters[0]
         broken.complaints[RESTORED] = "flag provided but not defined: -feature-gates"
         session = await restore(world, make_plan(INVENTORY, RUN, manual=True))
-        print(session.error.message)
         assert session.error.next_step.options == {"late": [broken.name]}
         world.late = frozenset({broken.name})
         await resume(world, RUN)

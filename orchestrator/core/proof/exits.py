@@ -19,13 +19,13 @@ EXIT_GRACE_S = 20.0
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _REMEDIES = (
     (
-        r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content",
+        r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content|version \S+ is not supported",
         "give it the version of etcd that wrote the data",
     ),
     (
         r"flag provided but not defined|invalid (boolean )?value .* for (flag )?-|verify(ing)? flags|"
         r"conflicting environment variable|couldn't find local name",
-        "correct its flags, or it starts on no data at all",
+        "correct its flags, which fail with any data",
     ),
     (
         r"recover v3 backend|crc mismatch|invalid database|checksum error|freepages: |"

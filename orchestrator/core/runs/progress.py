@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import Order, Phase, Plan, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName, step_name
 from orchestrator.core.runs.markers import was_killed
 from orchestrator.core.runs.result import StepResult
-from orchestrator.core.text import MAX_LISTED, one_per_line, truncate_list, with_advice
+from orchestrator.core.text import MAX_LISTED, group_reasons, one_per_line, truncate_list, with_advice
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE, STAGGER_S
 from orchestrator.errors import (
     Change,
@@ -218,7 +218,7 @@ def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: st
             else OrchestratorError(text, suggest_resume(run))
         )
     if phase is PhaseName.START and not has_unreachable and any(result.is_unproven for result in failures):
-        return _unproven_error(text, run)
+        return _unproven_error(text, run, has_exited=any(result.has_exited for result in failures))
     unreachable = [host for result in failures for host in result.unreachable]
     slow = [host for result in failures for host in result.slow]
     return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
@@ -249,9 +249,10 @@ def _hook_error(text: str, failures: Sequence[StepResult], run: str) -> HaltedEr
 
 
 def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:
-    text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
+    lines = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
+    text = one_per_line(phase, group_reasons(verdict.reasons) if verdict.exits else lines)
     if phase is PhaseName.START and verdict.answer is not ProbeAnswer.UNKNOWN:
-        return _unproven_error(text, run)
+        return _unproven_error(text, run, has_exited=bool(verdict.exits))
     return _halted_error(phase, text, run, verdict.unreachable, verdict.slow)
 
 
@@ -288,6 +289,8 @@ def suggest_resume(run: str, **options: Change) -> NextStep:
     return suggest_command("resume", run, **options)
 
 
-def _unproven_error(text: str, run: str) -> UnprovenError:
+def _unproven_error(text: str, run: str, *, has_exited: bool) -> UnprovenError:
     """Return the error for members that have started but could not be verified to have the expected data."""
-    return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), suggest_resume(run))
+    if not has_exited:
+        text = with_advice(text, "`resume` checks again; `status` shows the other ways")
+    return UnprovenError(text, suggest_resume(run))

@@ -21,7 +21,7 @@ print_page() { # ID
     overflow=$(number $(($1 * page_size + 12)) 4)
     tail -c +$(($1 * page_size + 1)) "$database" | head -c $(((overflow + 1) * page_size))
 }
-# The buckets with the versions are small, so they are stored inside the list of buckets. A search of the whole file
+# The bucket with the version is small, so it is stored inside the list of buckets. A search of the whole file
 # would also find former versions, in free pages.
 print_bucket_list() {
     root=$(number $((meta + 32)) 8)
@@ -54,5 +54,5 @@ meta=0 # The meta page with the higher transaction number is current.
 if [ "$(number $((page_size + 64)) 8)" -gt "$(number 64 8)" ]; then meta=$page_size; fi
 pages=$(number $((meta + 56)) 8)
 fact stored_bytes echo $((pages * page_size))
-print_bucket_list | tr -c 'A-Za-z0-9.' '\n' | grep -oE '(cluster|storage)Version[0-9]+\.[0-9]+' | fact stored_versions
+print_bucket_list | tr -c 'A-Za-z0-9.' '\n' | grep -oE 'clusterVersion[0-9]+\.[0-9]+' | fact stored_versions
 fact stored_objects print_objects

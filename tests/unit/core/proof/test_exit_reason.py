@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
+from orchestrator.core.model.call import Exec
+from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
+from orchestrator.core.model.plan import Judge, Probe, Query
 from orchestrator.core.proof.exits import ExitWatch, explain_lasting_exit
+from orchestrator.core.proof.judges import judge_probe
 from orchestrator.core.proof.restored import MAX_REASON_CHARS, explain_no_response
+from tests.support.facts_text import fact
 
 FATAL = (
     r'{"level":"fatal","ts":"2026-12-18T18:43:54.796Z","caller":"etcdmain/etcd.go:203","msg":"discovery failed",'
@@ -53,3 +57,11 @@ def test_resumed_run_gives_up_only_after_a_new_exit() -> None:
     assert not watch.is_hopeless(old, 300)
     assert not watch.is_hopeless(new, 301)
     assert watch.is_hopeless(new, 330)
+
+
+def test_wait_for_a_joining_member_sees_its_exit() -> None:
+    probe = Probe(looks=(Query(host="m1", call=Exec(argv=("true",))),), judge=Judge.STARTED)
+    exited = judge_probe(probe, [Output(0, fact("last_words", FATAL).encode())])
+    assert list(exited.exits) == ["m1"]
+    response = fact("members", "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: 5f1c\r\n\r\n[]")
+    assert judge_probe(probe, [Output(0, response.encode())]).answer is ProbeAnswer.YES
