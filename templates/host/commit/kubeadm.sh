@@ -3,7 +3,12 @@
 #   RUN/joined   marks success
 {% include "host/lib/run/act.sh" %}
 {% include "host/lib/kubernetes/kubeadm_join.sh" %}
+{% include "host/lib/kubernetes/fatal_log_line.sh" %}
 systemctl enable -- "$kubelet" || exit 1 # kubeadm only starts it, and the member must survive a reboot.
 # The run has made both checks. They would reject what an interrupted attempt has left.
-kubeadm_join --skip-phases preflight,check-etcd || exit 1
+if ! kubeadm_join --skip-phases preflight,check-etcd; then
+    complaint=$(fatal_log_line etcd "$STATE/$RUN/steps/$STEP") # kubeadm itself reports only a timeout
+    if [ -n "$complaint" ]; then printf '\n%s\n' "etcd exits (\`unlock\` gives the join up): $complaint"; fi
+    exit 1
+fi
 echo "done" >"$STATE/$RUN/joined.part" && publish "$STATE/$RUN/joined"
