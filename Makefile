@@ -129,10 +129,11 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
-.PHONY: e2e-full full-other-linux full-loopback full-lab full-kubeadm full-kublr full-external-etcd
+.PHONY: e2e-full full-other-linux full-loopback full-lab full-kubeadm full-upgrade full-kublr full-external-etcd
 e2e-full:
 	@sh tests/e2e/prepare.sh full
-	@sh .ci/stages e2e-images full-lab full-kubeadm full-kublr full-external-etcd full-loopback full-other-linux
+	@sh .ci/stages e2e-images full-lab full-kubeadm full-upgrade full-kublr full-external-etcd \
+		full-loopback full-other-linux
 
 full-other-linux: programs
 	.venv/bin/python -m tests.e2e.other_linux make demo test
@@ -149,6 +150,9 @@ full-lab: programs
 
 full-kublr: $(VENV_READY)
 	LAYOUT=kublr $(PYTEST) $(SLOWEST) tests/e2e/real/kublr tests/e2e/real/test_init.py
+
+full-upgrade: $(VENV_READY)
+	LAYOUT=kubeadm KUBERNETES=oldest $(PYTEST) $(SLOWEST) tests/e2e/real/upgrade
 
 full-external-etcd: $(VENV_READY)
 	LAYOUT=hybrid $(PYTEST) $(SLOWEST) tests/e2e/real/test_round_trip.py

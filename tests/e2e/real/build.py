@@ -41,9 +41,11 @@ class Versions:
 
     @classmethod
     def from_environment(cls) -> Versions:
-        """Return the versions in KUBERNETES and ETCD. `newest` in either variable selects the newest pair."""
+        """Return the versions in KUBERNETES and ETCD. `newest` and `oldest` each select a pair."""
         kubernetes = os.environ.get("KUBERNETES") or cls().kubernetes
         etcd = os.environ.get("ETCD") or cls().etcd
+        if "oldest" in (kubernetes, etcd):
+            return OLDEST
         versions = NEWEST if "newest" in (kubernetes, etcd) else cls(kubernetes, etcd)
         for module, version in (("kubernetes", versions.kubernetes), ("etcd", versions.etcd)):
             if version not in DEBIAN_SUITES and not (SOURCES / module / f"{version}.sum").exists():
@@ -57,6 +59,11 @@ class Versions:
 
 
 NEWEST = Versions("1.37.2", "3.7.3")
+OLDEST = Versions("1.33.4", "3.5.21")
+"""Where the upgrade starts. No module sums are committed for this Kubernetes, so it needs micromamba.
+
+Debian's etcd will not do: its database keeps promoted members as learners, so 3.6 refuses to start on it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,9 +96,10 @@ def _sources(versions: Versions) -> tuple[Source, ...]:
     numbers = {"gitVersion": f"v{versions.kubernetes}", "gitMajor": "1", "gitMinor": versions.minor}
     numbers |= {"gitCommit": "module", "gitTreeState": "clean"}
     linked = " ".join(f"-X {_VERSION}.{name}={value}" for name, value in numbers.items())
+    client_go = Versions().kubernetes if versions == OLDEST else versions.kubernetes
     return (
         Source(KUBERNETES, "kubernetes", versions.kubernetes, ".", linked),
-        Source(("informer",), "kubernetes", versions.kubernetes, "./informer"),
+        Source(("informer",), "kubernetes", client_go, "./informer"),
         Source(("pause",), "pause", "", "."),
     )
 
@@ -154,6 +162,8 @@ def _install_from_conda(version: str, folder: Path) -> bool:
 
 
 def _compile(source: Source, folder: Path) -> None:
+    if source.version == OLDEST.kubernetes:
+        raise NoBuildError(f"Kubernetes {source.version} comes only from conda-forge, and needs micromamba on PATH")
     if not shutil.which("go"):
         raise NoBuildError(f"building {source.names[0]} needs Go 1.26 or newer on PATH")
     name = source.names[0] if len(source.names) == 1 else _ALL_IN_ONE

@@ -162,6 +162,9 @@ class RealCluster:
         revision = self.etcdctl("get", "none")["header"]["revision"]
         self._run_etcdctl("compaction", str(revision), "--physical")
 
+    def save_snapshot(self, path: Path) -> None:
+        self._run_etcdctl("snapshot", "save", str(path))
+
     def _kill_etcd_after(self, host: str, command: str) -> None:
         kill = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
         self.machines.shell(host, f"{command} || exit 1; {{ {kill}; }} 2>/dev/null; true")

@@ -1,7 +1,7 @@
 # Real Kubernetes in Docker: released kubelets, API servers and controllers, from conda-forge if this machine has
 # micromamba, or else built from Go modules. LAYOUT selects the cluster's layout (kubeadm, kublr, hybrid, hybrid-apart,
-# hybrid-docker). KUBERNETES and ETCD select its versions (`newest` for the newest pair). Set REAL and REAL_SUBNET to
-# run a second cluster next to the default.
+# hybrid-docker). KUBERNETES and ETCD select its versions (`newest` or `oldest` for a pair). Set REAL and REAL_SUBNET
+# to run a second cluster next to the default.
 REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
 .PHONY: real-up real-down real-chaos

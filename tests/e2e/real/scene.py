@@ -108,9 +108,15 @@ class Scene:
         leases = {f"kube-node-lease/{host.name}" for host in self.real.hosts.nodes}
         self.real.wait(lambda: leases <= set(self.real.objects("leases")), "node leases")
 
+    def record_state(self) -> None:
+        """Record the state that a backup taken now must bring back."""
+        self.known = self.texts()
+        self.keys = self.real.keys(PREFIX)
+        self.objects = contents(self.real)
+
     def back_up(self, laptop: Laptop, folder: Path) -> None:
         """Take a backup with the product, and record the cluster's state at that time."""
-        self.known, self.keys, self.objects = self.texts(), self.real.keys(PREFIX), contents(self.real)
+        self.record_state()
         ended = laptop.run("backup", "-i", self.real.inventory, "--to", folder, "--json")
         assert ended.code == 0, ended
         (self.backup,) = folder.glob("*.db")
