@@ -22,10 +22,12 @@ def print_backups(console: Console, listing: BackupList) -> None:
     if table_width(rows) <= console.width or not listing.backups:
         print_rows(console, rows)
     else:  # a name alone takes half of a narrow terminal
-        for taken, cluster, revision, keys, size, checked, *wal, name in rows[1:]:
+        for taken, cluster, kubernetes, revision, keys, size, checked, *wal, name in rows[1:]:
             print_lines(console, (name,))
             print_text(console, f"{taken}  {cluster}  revision {revision}  keys {keys}  {size}", "  ")
-            print_text(console, "  ".join((f"checked: {checked}", *(f"WAL: {state}" for state in wal))), "  ")
+            details = [f"Kubernetes {kubernetes}", f"checked: {checked}"]
+            details += [f"WAL: {state}" for state in wal]
+            print_text(console, "  ".join(details), "  ")
     if listing.coverages:
         for line in wal_lines(listing.coverages):
             print_text(console, printable(line))

@@ -17,6 +17,7 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import save_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, verify_download
 from orchestrator.core.backups.catalog import describe_backup
@@ -50,10 +51,12 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         if part.parent != directory.spool.path:  # it may be the operator's own file
             part = directory.spool.part_path(request.path.stem)
             save_snapshot(ReadableSnapshot(best.path, best.reach.base), part)
-        snapshot = verify_download(part)
+        settings = SettingsReader()
+        snapshot = verify_download(part, settings)
         facts = remains.masters.get(best.base.host) or next(iter(remains.masters.values()))
         cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
-        metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id)
+        versions = settings.result().kubernetes_versions
+        metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id, versions)
         await directory.store(request.path.stem, part, metadata, lambda _: None)
     except SnapshotJobError as error:
         raise OrchestratorError(f"nothing salvaged: {error}") from error

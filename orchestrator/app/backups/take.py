@@ -19,6 +19,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import (
@@ -40,6 +41,7 @@ from orchestrator.core.backups.locations import Destination
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.report.backups import BackupResult
+from orchestrator.core.settings.since_snapshot import kubernetes_versions
 from orchestrator.core.text import group_reasons, pluralize
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
@@ -55,6 +57,7 @@ class _SpooledSnapshot:
     host_facts: HostFacts
     part: str
     snapshot: SnapshotFacts
+    kubernetes_versions: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +114,13 @@ async def back_up(
         snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, every=all_masters)
         comparison = _compare_snapshots(cluster, spool, snapshots) if all_masters else None
         best = next(spooled for spooled in snapshots if not comparison or spooled.host_facts.host in comparison.equal)
-        metadata = describe_backup(cluster.inventory.cluster, at_utc, best.host_facts, best.snapshot)
+        metadata = describe_backup(
+            cluster.inventory.cluster,
+            at_utc,
+            best.host_facts,
+            best.snapshot,
+            kubernetes_versions=best.kubernetes_versions,
+        )
         if packing != CodecOptions():
             cluster.reporter.note("compressing or encrypting the snapshot")
             metadata = metadata.model_copy(update={"packed": compress_and_encrypt(spool.part_path(best.part), packing)})
@@ -175,12 +184,16 @@ async def _take_snapshots(
         remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
         part = parts[facts.host]
+        settings = SettingsReader()
         try:
-            snapshots.append(_SpooledSnapshot(facts, part, await take_snapshot(cluster, facts, spool, part, run)))
+            snapshot = await take_snapshot(cluster, facts, spool, part, run, settings)
         except SnapshotJobError as error:
             failed[facts.host] = str(error)
             cluster.reporter.note(f"{facts.host}: {error}")
         else:
+            # Units have no mirror pods, and encrypted ones cannot be read.
+            versions = settings.result().kubernetes_versions or kubernetes_versions(facts_by_host.values())
+            snapshots.append(_SpooledSnapshot(facts, part, snapshot, versions))
             if not every:
                 break
     if every:

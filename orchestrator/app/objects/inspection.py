@@ -10,6 +10,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_pr
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot, save_snapshot
+from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, ids_after_restore
 from orchestrator.core.report.replay import SavedReplay
 from orchestrator.core.report.verification import VerifiedFile
@@ -51,6 +52,8 @@ class InspectRequest:
 
 async def inspect(request: InspectRequest, session: Session) -> Inspection:
     """Describe the snapshot and its contents. Raises SnapshotError if the file is not intact."""
+    from orchestrator.app.session.snapshot_settings import SettingsReader
+
     ids = None
     if request.initial_cluster:
         try:
@@ -60,8 +63,10 @@ async def inspect(request: InspectRequest, session: Session) -> Inspection:
     source = await load_snapshot(request.snapshot, session)
     session.reporter.note(f"reading {source.address}")
     reader = ContentsReader()
+    settings_reader = SettingsReader()
     with interruptible(), reading_progress(source.path, session.reporter) as progress:
-        snapshot = open_snapshot(source.path, reader, allow_unhashed=True, progress=progress)
+        snapshot = open_snapshot(source.path, reader, settings_reader, allow_unhashed=True, progress=progress)
+    versions = settings_reader.result().kubernetes_versions
     return Inspection(
         path=source.address,
         snapshot=snapshot.facts,
@@ -71,6 +76,7 @@ async def inspect(request: InspectRequest, session: Session) -> Inspection:
             downgrade_to=snapshot.facts.downgrade_to,
         ),
         contents=reader.result(),
+        kubernetes_versions=versions or recorded_kubernetes_versions(source.metadata, snapshot.facts),
         ids=ids,
         bump=None if request.bump is None else predict_bump(snapshot.keys, request.bump),
     )

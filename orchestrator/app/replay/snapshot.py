@@ -228,7 +228,8 @@ def _inherit_metadata(source: ReadableSnapshot, base: ParsedSnapshot, facts: Sna
     with suppress(FormatError):
         metadata = read_backup_metadata(source.metadata)
         if metadata.snapshot.sha256 == base.facts.sha256:
-            return metadata.model_copy(update={"snapshot": facts}).model_dump_json().encode()
+            changed = {"snapshot": facts, "kubernetes_versions": ()}  # the replay may have passed an upgrade
+            return metadata.model_copy(update=changed).model_dump_json().encode()
     return source.metadata
 
 

@@ -26,6 +26,7 @@ from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
+from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import SnapshotError, SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import HostReadError, Remote
@@ -88,7 +89,7 @@ class RemoteSnapshotJob:
         if outcome.result is not ActionResult.DONE:
             raise SnapshotJobError(f"cannot copy {path}: {outcome.last_line}")
 
-    async def download(self, spool: Spool, name: str) -> SnapshotFacts:
+    async def download(self, spool: Spool, name: str, *consumers: KeyConsumer) -> SnapshotFacts:
         """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
         path = f"{self.directory}/safety.db"
         try:
@@ -105,7 +106,7 @@ class RemoteSnapshotJob:
             raise SnapshotJobError(str(error)) from error
         if received != sha256:
             raise SnapshotJobError("the received file differs from the sent one: wrong sha256")
-        return verify_download(spool.part_path(name))
+        return verify_download(spool.part_path(name), *consumers)
 
 
 @asynccontextmanager
@@ -133,7 +134,9 @@ async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> A
             cluster.reporter.note(f"{host}: could not delete {snapshot}: {outcome.detail}")
 
 
-async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
+async def take_snapshot(
+    cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str, *consumers: KeyConsumer
+) -> SnapshotFacts:
     """Take a snapshot on the host that ``facts`` describes, and download it to the spool's part file for ``name``.
 
     ``run`` names the working directory on the host. Raises SnapshotJobError.
@@ -144,14 +147,14 @@ async def take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: 
             await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
         except SnapshotJobError as error:
             raise SnapshotJobError(explain_failed_snapshot(facts, str(error))) from error
-        return await job.download(spool, name)
+        return await job.download(spool, name, *consumers)
 
 
-def verify_download(part: Path) -> SnapshotFacts:
+def verify_download(part: Path, *consumers: KeyConsumer) -> SnapshotFacts:
     """Verify a snapshot in a spool, and describe it and the Kubernetes cluster in it. Raises SnapshotJobError."""
     reader = ContentsReader()
     try:
-        facts = open_snapshot(part, reader).facts
+        facts = open_snapshot(part, reader, *consumers).facts
     except SnapshotError as error:
         raise SnapshotJobError(
             error.message.replace(f"snapshot {part}: ", "").removesuffix(f"; {error.remedy}")

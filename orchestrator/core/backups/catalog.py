@@ -64,6 +64,7 @@ class _CommonMetadata(Frozen):
             service-account keys and the encryption configuration.
         encryption_keys: The provider and the name of each key in the API server's encryption configuration.
         has_quorum: Whether the member had a quorum. If not, the backup may lack writes that other members have.
+        kubernetes_versions: The versions of the API servers. There are several in the middle of an upgrade.
         packed: The compressed or encrypted file, or None if the stored file is the plain snapshot.
     """
 
@@ -77,6 +78,7 @@ class _CommonMetadata(Frozen):
     shared_files: dict[str, str]
     encryption_keys: tuple[str, ...]
     has_quorum: bool = True
+    kubernetes_versions: tuple[str, ...] = ()
     packed: EncodedFile | None = None
 
 
@@ -132,6 +134,10 @@ class StoredBackup:
     metadata_error: str = ""
 
     @property
+    def kubernetes_versions(self) -> tuple[str, ...]:
+        return self.metadata.kubernetes_versions if self.metadata else ()
+
+    @property
     def has_wal_base(self) -> bool:
         """Whether the backup was taken by a schedule that archives the WAL."""
         return isinstance(self.metadata, ScheduledBackupMetadata) and bool(self.metadata.wal_segment)
@@ -167,6 +173,15 @@ def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadat
     if isinstance(snapshot, dict) and "revision" in snapshot:
         return validate_stored(BackupMetadata, document)
     return validate_stored(ScheduledBackupMetadata, document)
+
+
+def recorded_kubernetes_versions(metadata_text: bytes, snapshot: SnapshotFacts) -> tuple[str, ...]:
+    """Return the versions in a metadata file, or none if it is unreadable or describes another snapshot."""
+    try:
+        metadata = read_backup_metadata(metadata_text)
+    except FormatError:
+        return ()
+    return metadata.kubernetes_versions if metadata.snapshot.sha256 == snapshot.sha256 else ()
 
 
 def strip_backup_suffix(path: str) -> str:
@@ -387,7 +402,12 @@ def backup_candidates(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts
 
 
 def describe_backup(
-    cluster: str, at_utc: str, facts: HostFacts, snapshot: SnapshotFacts, cluster_id: str = ""
+    cluster: str,
+    at_utc: str,
+    facts: HostFacts,
+    snapshot: SnapshotFacts,
+    cluster_id: str = "",
+    kubernetes_versions: tuple[str, ...] = (),
 ) -> BackupMetadata:
     """Build the metadata for a backup of the etcd member on the master that ``facts`` describes.
 
@@ -405,6 +425,7 @@ def describe_backup(
         shared_files=dict(facts.member.trust.files),
         encryption_keys=facts.member.trust.encryption_keys or (),
         has_quorum=facts.member.has_quorum,
+        kubernetes_versions=kubernetes_versions,
     )
 
 

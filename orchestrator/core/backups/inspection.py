@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from orchestrator.core.text import format_duration, format_size, join_names, pluralize
+from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable
 from orchestrator.etcd.details import Bump, SnapshotStats
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -49,6 +49,7 @@ class Inspection(Document):
     Attributes:
         snapshot: The main properties of the file, such as its size, revision and HashKV.
         contents: A summary of the Kubernetes objects in the file. It is empty if Kubernetes did not write the data.
+        kubernetes_versions: The versions of the API servers: several in the middle of an upgrade, and none if unknown.
         ids: The cluster and member ids after a restore, if they were requested.
         bump: The revision and the HashKV after a restore with a revision bump, if they were requested.
     """
@@ -58,6 +59,7 @@ class Inspection(Document):
     snapshot: SnapshotFacts
     details: SnapshotDetails
     contents: Contents
+    kubernetes_versions: tuple[str, ...] = ()
     ids: PredictedIds | None = None
     bump: Bump | None = None
 
@@ -160,6 +162,7 @@ def kubernetes_lines(inspection: Inspection, now_s: float) -> Lines:
     sources = ", ".join(f"{number} {driver}" for driver, number in sorted(drivers.items()))
     definitions = [definition.name for definition in contents.definitions]
     lines = [
+        ("version", _describe_kubernetes(inspection.kubernetes_versions)),
         ("cluster", f"kube-system has UID {contents.kube_system_uid or 'unknown'}, keys below {contents.prefix}"),
         ("time", _describe_snapshot_time(contents, now_s)),
         ("nodes", f"{len(contents.nodes)}: {join_names(contents.nodes)}"),
@@ -173,6 +176,13 @@ def kubernetes_lines(inspection: Inspection, now_s: float) -> Lines:
     if contents.unreadable:
         lines.append(("unreadable", f"{pluralize(contents.unreadable, 'object')} could not be read"))
     return tuple(lines)
+
+
+def _describe_kubernetes(versions: tuple[str, ...]) -> str:
+    if not versions:
+        return "unknown: no API server has a readable mirror pod"
+    names = printable(join_names(versions))
+    return names if len(versions) == 1 else f"{names}: taken in the middle of an upgrade"
 
 
 def _describe_snapshot_time(contents: Contents, now_s: float) -> str:

@@ -18,7 +18,9 @@ from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.queries import client_values, peer_values
+from orchestrator.core.hosts.symptoms import pod_of, unit_of
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.core.text import format_duration
@@ -205,7 +207,7 @@ def render_schedule_files(
             "calendar": _timer_value(settings.period_s, offset_s),
             "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
             "take": scripts[snapshot_script.file],
-            "facts": shell_assignments(_metadata_values(cluster, facts)),
+            "facts": shell_assignments(_metadata_values(cluster, facts) | _api_server_values(host, facts)),
             "upload_calendar": on_calendar(ARCHIVE_PERIOD_S, (archive_offset_s + _UPLOAD_DELAY_S) % ARCHIVE_PERIOD_S),
             "turn": index if settings.upload else 0,
             "turns": len(chosen) if settings.upload else 1,
@@ -290,6 +292,15 @@ def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
     known_fields = json.dumps(metadata)[1:-1]  # without the braces, because the script adds more fields
     connection = {**peer_values(facts.member.config), **client_values(facts.member.config)}
     return {**connection, "known": known_fields, "prefix": facts.api.etcd_prefix, "encryption": facts.api.encryption}
+
+
+def _api_server_values(host: Host, facts: HostFacts) -> dict[str, str]:
+    """Return where ``templates/units/facts.sh`` finds the version of Kubernetes, which changes under a schedule."""
+    component = ControlPlaneComponent.API_SERVER
+    if pod := pod_of(facts, component):
+        # Kublr appends a hash of the manifest to the pod's name.
+        return {"api_pod": re.sub(r"-[0-9a-f]{64}$", "", pod.name or component.value), "api_unit": ""}
+    return {"api_pod": component.value, "api_unit": unit_of(host, component) if facts.api.flags else ""}
 
 
 def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:

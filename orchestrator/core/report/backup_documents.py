@@ -108,6 +108,7 @@ class ListedBackup(Frozen):
     Attributes:
         name: The backup's name, which is ``file`` without its suffixes.
         file: The name of the backup's file.
+        kubernetes_versions: The versions of the API servers: several in the middle of an upgrade, and none if unknown.
         keys: The number of live keys in the snapshot.
         good: Whether the backup has metadata and its file has the recorded size.
         checked: What was checked when the backup was taken, or why the backup cannot be trusted.
@@ -118,6 +119,7 @@ class ListedBackup(Frozen):
     file: str
     taken_at_utc: str | None
     cluster: str | None
+    kubernetes_versions: tuple[str, ...]
     revision: int | None
     keys: int | None
     hash_kv: HashNumber | None

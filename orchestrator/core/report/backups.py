@@ -279,6 +279,7 @@ def _backup_entry(backup: StoredBackup, coverage: WalCoverage | None) -> ListedB
         file=backup.file,
         taken_at_utc=format_utc(int(backup.taken_at_s)) if backup.taken_at_s else None,
         cluster=backup.metadata.cluster if backup.metadata else None,
+        kubernetes_versions=backup.kubernetes_versions,
         revision=snapshot.revision if snapshot else None,
         keys=snapshot.live_keys if snapshot else None,
         hash_kv=snapshot.hash_kv if snapshot else None,
@@ -304,7 +305,7 @@ def backup_rows(
     ``coverages`` says by file name how far the WAL continues a backup. If there are any, the table has a column `WAL`.
     """
     newest_first = sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)
-    rows = [("TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *map(_row, newest_first)]
+    rows = [("TAKEN", "CLUSTER", "KUBERNETES", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *map(_row, newest_first)]
     if coverages:
         cells = ("WAL", *(_describe_coverage(coverages.get(backup.file)) for backup in newest_first))
         rows = [(*row[:-1], cell, row[-1]) for row, cell in zip(rows, cells, strict=True)]
@@ -331,6 +332,7 @@ def _row(backup: StoredBackup) -> tuple[str, ...]:
     return (
         format_utc(int(backup.taken_at_s)) if backup.taken_at_s else "?",
         printable(backup.metadata.cluster) if backup.metadata else "?",
+        printable(",".join(backup.kubernetes_versions)) or "?",
         str(snapshot.revision) if snapshot else "?",
         f"{snapshot.live_keys:,}" if snapshot else "?",
         format_size(backup.size_bytes),

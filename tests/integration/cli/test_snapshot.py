@@ -13,7 +13,7 @@ from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_
 from tests.integration.cli.command import document, orchestrator
 from tests.support import snapshots
 from tests.support.age_keys import make_age_key
-from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes
+from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes, pod_bytes
 
 RENEWED_AT = "2026-11-20T03:10:07+00:00"
 
@@ -45,6 +45,16 @@ def test_intact_file_is_verified(path: Path) -> None:
     assert result.out.splitlines()[0].split() == ["result", "intact"]
     report = document("verify", path)
     assert (report["is_whole"], report["trailer"], report["damages"]) == (True, "fits", [])
+
+
+def test_inspection_shows_the_versions_of_kubernetes(path: Path, tmp_path: Path) -> None:
+    assert "unknown: no API server" in orchestrator("inspect", path).out
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        for node, tag in (("a", "v1.34.3"), ("b", "v1.33.4")):
+            snapshots.put(member, f"/registry/pods/kube-system/{node}", pod_bytes("kube-apiserver", node, tag))
+        halfway = snapshots.save(member, tmp_path / "halfway.db")
+    assert document("inspect", halfway)["kubernetes_versions"] == ["1.33.4", "1.34.3"]
 
 
 def test_damaged_file_is_refused_with_advice(path: Path, tmp_path: Path) -> None:

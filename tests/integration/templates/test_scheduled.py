@@ -20,7 +20,7 @@ from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, read_metadata, read_status, run, script, write_backup
 from tests.support import builders, snapshots
-from tests.support.kubernetes_objects import object_bytes
+from tests.support.kubernetes_objects import object_bytes, pod_bytes
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 SECRET = "bm90aGluZyBidXQgYSBzZWNyZXQga2V5ISE="
@@ -74,6 +74,9 @@ def serving(host: FakeHost, api: ApiServerFacts) -> Iterator[tuple[dict[str, Hos
     with snapshots.running(member, host.root / "etcd"):
         namespace = object_bytes("v1", "Namespace", "", "kube-system", UID)
         snapshots.put(member, "/registry/namespaces/kube-system", namespace)
+        for node, tag in (("a", "v1.34.3"), ("bb", "v1.34.3"), ("c", "v1.33.4")):
+            pod = pod_bytes("kube-apiserver", node, tag)
+            snapshots.put(member, f"/registry/pods/kube-system/kube-apiserver-{node}", pod)
         cluster_id = snapshots.request(member.peer_port, "GET", "/members").cluster_id
         yield builders.masters() | {"master-1": builders.altered(facts, config=etcd, api=api)}, cluster_id
 
@@ -99,9 +102,23 @@ def test_metadata_matches_that_of_a_laptop_backup(host: FakeHost, snapshot: Path
         shared_files={str(file): sha256(file.read_bytes()).hexdigest() for file in (key, config)},
         encryption_keys=("aescbc key2", "aescbc key1", "identity"),
         kube_system_uid=UID,
+        kubernetes_versions=("1.33.4", "1.34.3"),
         snapshot=FileFingerprint(size_bytes=snapshot.stat().st_size, sha256=sha256(snapshot.read_bytes()).hexdigest()),
     )
     assert SECRET not in path.read_text() + (host.root / "backups" / name).with_suffix(".json").read_text()
+
+
+def test_version_of_a_unit_is_that_of_the_backups_day(host: FakeHost, snapshot: Path) -> None:
+    masters = builders.masters()
+    api = ApiServerFacts(flags=(("secure-port", "6443"),), version="1.33.4")
+    masters["master-1"] = replace(masters["master-1"], pods=(), api=api)
+    program = host.programs / "kube-apiserver"
+    program.write_text("echo Kubernetes v1.34.3")  # with `#!`, it would count as a wrapper
+    program.chmod(0o755)
+    host.program("systemctl", f"echo 'ExecStart={{ path={program} ; }}'")
+    host.program("curl", "exit 7")
+    assert run(host, script(host, snapshot, masters)) == 0
+    assert read_metadata(host).kubernetes_versions == ("1.34.3",)
 
 
 def test_unavailable_metadata_is_omitted(host: FakeHost, snapshot: Path) -> None:

@@ -209,7 +209,7 @@ def test_backup_is_shown_as_stored_if_keep_may_not_delete(
     fingerprint = {"size_bytes": len(CONTENT), "sha256": hashlib.sha256(CONTENT).hexdigest()}
     snapshot = builders.snapshot_facts().model_copy(update=fingerprint)
 
-    async def take_snapshot(cluster, facts, spool, part, run):
+    async def take_snapshot(cluster, facts, spool, part, run, settings):
         spool.part_path(part).write_bytes(CONTENT)
         return snapshot
 

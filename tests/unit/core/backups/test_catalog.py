@@ -108,7 +108,7 @@ def test_clusters_of_scheduled_backups_are_distinguished_by_shared_files() -> No
 def test_listing_is_newest_first_and_shows_what_was_checked() -> None:
     assert backup_rows(()) == ()
     title, *rows = backup_rows(LISTED)
-    assert list(title) == ["TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"]
+    assert list(title) == ["TAKEN", "CLUSTER", "KUBERNETES", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"]
     assert [row[0] for row in rows] == ["2026-11-25T03:00:07Z", "2026-11-23T03:00:07Z", "?"]
     assert [row[-1] for row in rows] == [f"{backup.name}.db" for backup in (LISTED[1], LISTED[0], LISTED[2])]
     assert [describe_backup_checks(backup) for backup in LISTED] == [
@@ -116,6 +116,14 @@ def test_listing_is_newest_first_and_shows_what_was_checked() -> None:
         "no: its size has changed",
         "no facts",
     ]
+
+
+def test_listing_shows_the_versions_of_kubernetes() -> None:
+    metadata = LISTED[0].metadata.model_copy(update={"kubernetes_versions": ("1.33.4", "1.34.3")})
+    backups = (replace(LISTED[0], metadata=metadata), LISTED[2])
+    assert [row[2] for row in backup_rows(backups)] == ["KUBERNETES", "1.33.4,1.34.3", "?"]
+    listed = BackupList("here", backups).document().backups
+    assert [backup.kubernetes_versions for backup in listed] == [("1.33.4", "1.34.3"), ()]
 
 
 def test_listing_fits_80_columns() -> None:
