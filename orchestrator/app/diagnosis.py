@@ -24,6 +24,7 @@ from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.hosts.vitals import read_vitals
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, UsageError
@@ -35,12 +36,16 @@ _LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 """Where `check` and the documentation tell the operator to store backups."""
 
 
-def first_clues(cluster: Cluster, observation: Observation, snapshot: str = "") -> Clues:
+def first_clues(
+    cluster: Cluster, observation: Observation, snapshot: str = "", versions: Versions | None = None
+) -> Clues:
     return Clues(
         cluster.inventory,
         observation.facts_by_host,
         observation.unreachable,
         snapshot=snapshot,
+        snapshot_versions=versions or Versions(),
+        can_restore_settings=not cluster.distro.settings_instructions,
         is_aided=cluster.distro.etcd.aided,
         now_s=cluster.clock.time(),
     )
@@ -69,11 +74,11 @@ async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
 
 
 async def add_remedy(
-    cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str = ""
+    cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str, versions: Versions
 ) -> tuple[Finding, ...]:
     """Let a plan's findings about an outage say what `check` would."""
     # An API server without its etcd takes seconds to say so, which would lengthen the outage.
-    clues = await investigate(cluster, first_clues(cluster, observation, snapshot), tests_api=False)
+    clues = await investigate(cluster, first_clues(cluster, observation, snapshot, versions), tests_api=False)
     return with_remedy(findings, diagnose(clues))
 
 

@@ -23,7 +23,7 @@ from orchestrator.core.backups.locations import (
     parse_snapshot,
 )
 from orchestrator.core.replay.point import Point, parse_point
-from orchestrator.errors import UsageError, suggest_retry
+from orchestrator.errors import UsageError, suggest_command
 
 if TYPE_CHECKING:
     from orchestrator.app.session.encryption_keys import KeySource
@@ -52,7 +52,10 @@ class SnapshotRequest:
         etcd: Path | None = None,
     ) -> SnapshotRequest:
         if wal and not at:
-            raise UsageError("--wal needs --at, which says how far to replay", suggest_retry(at="end"))
+            raise UsageError(
+                "--wal needs --at, which says how far to replay: a revision, a time, end or before:KIND/NAME",
+                suggest_command("changes"),
+            )
         replay = None
         if at:
             point = parse_at(at, namespaces)

@@ -50,7 +50,10 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         all_must_answer=False,
     )
     observation = preflight.observation
-    clues = first_clues(cluster, observation, source.address if source else "")
+    if source and scan:
+        clues = first_clues(cluster, observation, source.address, scan.versions(source.metadata))
+    else:
+        clues = first_clues(cluster, observation)
     serving = read_roster(clues).serving(clues)
     comparison = await compare_members(cluster, serving, even_if_large=request.compare_data)
     findings = (*preflight.findings, *comparison, *await report_full_database(cluster, serving))

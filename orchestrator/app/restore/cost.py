@@ -14,6 +14,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.app.session.local_snapshot import reading_progress
 from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
+from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.cost.comparison import (
     KeyComparison,
     count_objects,
@@ -29,6 +30,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.members import ResponseError
@@ -67,6 +69,11 @@ class SnapshotScan:
     keys: Keyspace
     nodes: NodeAddresses
     settings: SnapshotSettings
+
+    def versions(self, metadata: bytes) -> Versions:
+        """Return the snapshot's versions. Without mirror pods, only the backup's ``metadata`` has Kubernetes'."""
+        own = Versions.of_snapshot(self.settings)
+        return Versions(own.kubernetes or recorded_kubernetes_versions(metadata, self.facts), own.etcd)
 
 
 async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:

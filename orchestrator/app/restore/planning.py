@@ -25,6 +25,7 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.outage import needs_diagnosis
+from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
@@ -43,13 +44,11 @@ from orchestrator.core.plans.summary import (
 from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
+from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.errors import Change, RefusedError, UsageError, suggest_variant
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
-
-_CURED_BY_SETTINGS = ("kubernetes-version", "newer-version", "refused-version", "missing-image", "tool")
-"""The blockers that may come from having other versions than the snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,16 +92,17 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         if strategy_name == "aided" and _needs_manual_strategy(cluster):
             error.next_step = error.next_step or suggest_variant("plan", strategy="manual", **choices)
         if settings.offers_restore and any(
-            finding.name in _CURED_BY_SETTINGS for finding in blockers(preflight.findings)
+            finding.name in CURED_BY_SETTINGS for finding in blockers(preflight.findings)
         ):
             error.next_step = suggest_variant("plan", with_settings=True, **choices)
         raise
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
+    versions = scan.versions(source.metadata)
     (relay, wals), costing, findings = await asyncio.gather(
         discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
-        _explain_outage(cluster, preflight, source.address),
+        _explain_outage(cluster, preflight, source.address, versions),
     )
     if source.salvage_losses:  # those say it more exactly
         findings = tuple(finding for finding in findings if finding.name != "no-quorum")
@@ -114,7 +114,10 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
     live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
     has_used_wal = source.replay or source.salvage_losses
-    undoes_upgrade = settings.versions_differ or settings.are_restored  # the end of the WAL lies after the upgrade
+    wal_images = [image for wal in wals for image in wal.images]
+    hosts = preflight.observation.facts_by_host.values()
+    # With --with-settings, these facts already have the old manifests.
+    undoes_upgrade = settings.are_restored or has_upgrade_begun(versions, hosts, wal_images)
     if not has_used_wal and not undoes_upgrade:
         fields["wal_hint"] = describe_roll_forward(scan.facts, wals, live_revision)
     plan = plan.model_copy(update=fields)
@@ -151,13 +154,15 @@ def _needs_manual_strategy(cluster: Cluster) -> bool:
     return 0 < len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
 
 
-async def _explain_outage(cluster: Cluster, preflight: PreflightResult, snapshot: str) -> tuple[Finding, ...]:
+async def _explain_outage(
+    cluster: Cluster, preflight: PreflightResult, snapshot: str, versions: Versions
+) -> tuple[Finding, ...]:
     if not needs_diagnosis(preflight.findings):
         return tuple(preflight.findings)
 
     from orchestrator.app.diagnosis import add_remedy
 
-    return await add_remedy(cluster, preflight.observation, preflight.findings, snapshot)
+    return await add_remedy(cluster, preflight.observation, preflight.findings, snapshot, versions)
 
 
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:

@@ -5,7 +5,7 @@ Source: Kubernetes documentation, "Version Skew Policy". Only minor versions mat
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -17,6 +17,8 @@ from orchestrator.core.settings.value import API_SERVER, KUBELET, host_settings
 from orchestrator.core.text import join_names, printable
 from orchestrator.etcd.versions import format_version, minor_version
 
+CURED_BY_SETTINGS = ("kubernetes-version", "newer-version", "refused-version", "missing-image", "tool")
+"""The blockers that may come from having other versions than the snapshot."""
 _EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
 
 
@@ -81,6 +83,18 @@ def check_kubelet_versions(
     if unknown:
         what = f"whether kubelet is newer than the API server on {printable(join_names(sorted(unknown)))}"
         yield unchecked("kubelet-newer", "", what, "afterwards, compare the versions in `kubectl get nodes`")
+
+
+def should_restore_settings(recorded: tuple[str, ...], hosts: Collection[HostFacts]) -> bool:
+    """Return whether to advise `--with-settings` for a snapshot with these versions of Kubernetes, after an upgrade.
+
+    An upgraded kubelet blocks that option. Then the new version serves the old data, if it can.
+    """
+    if not recorded:
+        return False
+    if not any(_is_newer(_version(facts, KUBELET), recorded[0]) for facts in hosts):
+        return True
+    return any(any(check_kubernetes_version(facts.host, recorded[-1], _version(facts, API_SERVER))) for facts in hosts)
 
 
 def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:

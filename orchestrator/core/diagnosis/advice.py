@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.health import etcdctl_command
+from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import ClusterState, Source, SourceKind
@@ -106,7 +107,10 @@ def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | 
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)
         case Remedy.NONE | Question.DOES_THE_REST_WORK | Question.WHICH_CLUSTER if state.named:
-            return suggest_variant("plan", snapshot=state.named.address, override=_overrides(state))
+            named = state.named
+            return suggest_variant(
+                "plan", snapshot=named.address, with_settings=named.needs_settings, override=_overrides(state)
+            )
         case Question.DOES_THE_REST_WORK if clues.comparison is None:
             return suggest_command("check")
         case Remedy.NONE | Question.DOES_THE_REST_WORK | Remedy.BACK_UP:
@@ -140,6 +144,8 @@ def _restore(source: Source, left_out: Sequence[str], state: ClusterState, clues
         return suggest_variant("restore", salvage=True, without=left_out)
     options: dict[str, Change] = {"snapshot": source.address}
     options["at"] = state.loss.at if state.loss else bool(source.wal_until_s) and "end"
+    if source.needs_settings:
+        options["with_settings"] = True
     if clues.is_aided and 2 * len(left_out) >= len(clues.master_hosts):  # the agent's cluster would lack a quorum
         options["strategy"] = "manual"
     return suggest_variant("restore", **options, without=left_out, override=_overrides(state))
@@ -152,7 +158,11 @@ def _overrides(state: ClusterState) -> list[str]:
 
 
 def _is_blocked(verdict: Verdict, state: ClusterState, findings: Sequence[Finding]) -> bool:
+    source = verdict.source or state.named
+
     def is_answered(finding: Finding) -> bool:
+        if source and source.needs_settings and finding.name in CURED_BY_SETTINGS:
+            return True
         if finding.name == "left-out":
             return not finding.host  # too few masters remain for the agent
         return finding.host in verdict.hosts or finding.name in _overrides(state)

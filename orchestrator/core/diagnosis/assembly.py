@@ -39,7 +39,7 @@ def assemble_state(clues: Clues) -> ClusterState:
         find_rivals(clues, roster),
     )
     if serving:
-        return _with_live_data(state, clues, serving)
+        return _without_replay_past_upgrade(_with_live_data(state, clues, serving))
     return _with_move_back(replace(state, sources=(*member_sources(clues, members), *state.sources)), clues)
 
 
@@ -57,6 +57,15 @@ def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, Hos
         has_fresh_backup=any(_is_fresh(backup, views[0], clues) for backup in clues.backups.values()),
         young_s=age_s if 0 < age_s < NEW_CLUSTER_S else 0,
     )
+
+
+def _without_replay_past_upgrade(state: ClusterState) -> ClusterState:
+    """Drop the point before a deletion if an upgrade has followed the backup: the point may lie after it."""
+    source = state.named or state.newest_source
+    if not (state.loss and state.loss.at and source and source.precedes_upgrade):
+        return state
+    finding = state.loss.finding.model_copy(update={"remedy": "restore an earlier backup"})
+    return replace(state, loss=replace(state.loss, finding=finding, at=""))
 
 
 def _is_fresh(backup: StoredBackup, live: LiveMember, clues: Clues) -> bool:

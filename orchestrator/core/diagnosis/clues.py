@@ -14,6 +14,7 @@ from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.settings.upgrade import Versions
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +26,8 @@ class Clues:
         comparison: What comparing the members' data has found; None if that was not tried.
         backups: The good backups that were found, by the value of `--snapshot` that names each.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
+        snapshot_versions: The versions that this snapshot records.
+        can_restore_settings: Whether `--with-settings` works on the distribution.
         is_aided: Whether the distribution's agent restores by default.
     """
 
@@ -37,6 +40,8 @@ class Clues:
     comparison: Sequence[Finding] | None = None
     backups: Mapping[str, StoredBackup] = field(default_factory=dict)
     snapshot: str = ""
+    snapshot_versions: Versions = field(default_factory=Versions)
+    can_restore_settings: bool = False
     is_aided: bool = False
     now_s: float = 0.0
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid, has_replaced
+from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.symptoms import WalFiles
+from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 
 
 def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
@@ -54,7 +57,19 @@ def backup_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
         is_ours = is_our_backup(clues, backup)
         if is_ours and not any(member.serves for member in members) and _may_be_of_emptied_cluster(clues, backup):
             is_ours = None
-        yield Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
+        source = Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
+        etcd_version = backup.metadata.etcd_version if backup.metadata else ""
+        yield _stop_before_upgrade(source, Versions.of_backup(backup.kubernetes_versions, etcd_version), clues, members)
+
+
+def _stop_before_upgrade(source: Source, recorded: Versions, clues: Clues, members: Sequence[Member]) -> Source:
+    hosts = clues.facts.values()
+    wal_images = [image for wal in _wals(clues, members) for image in wal.images]
+    if not has_upgrade_begun(recorded, hosts, wal_images):
+        return source
+    can_undo = clues.can_restore_settings and has_upgrade_begun(recorded, hosts)
+    needs_settings = can_undo and should_restore_settings(recorded.kubernetes, hosts)
+    return replace(source, wal_until_s=0, precedes_upgrade=True, needs_settings=needs_settings)
 
 
 def _may_be_of_emptied_cluster(clues: Clues, backup: StoredBackup) -> bool:
@@ -73,7 +88,8 @@ def named_source(clues: Clues, members: Sequence[Member]) -> Source | None:
     is_archived = any(facts.wal_archivers.strip() for facts in clues.masters.values())
     until_s = _wal_until(clues, members, math.inf, is_archived=False) or (clues.now_s if is_archived else 0)
     has_quorum = any(member.serves for member in members)
-    return Source(SourceKind.BACKUP, clues.snapshot, None, 0, 0 if has_quorum else until_s)
+    source = Source(SourceKind.BACKUP, clues.snapshot, None, 0, 0 if has_quorum else until_s)
+    return _stop_before_upgrade(source, clues.snapshot_versions, clues, members)
 
 
 def is_our_backup(clues: Clues, backup: StoredBackup) -> Answer:

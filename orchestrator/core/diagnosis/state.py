@@ -150,6 +150,8 @@ class Source:
         is_ours: Whether it is shown to be this cluster's.
         written_s: When its database was written.
         wal_until_s: When the WAL that continues it was last written; 0 if there is none.
+        precedes_upgrade: Whether an upgrade has begun since this backup, so that it is not rolled forward.
+        needs_settings: Whether it is to be restored with `--with-settings`.
     """
 
     kind: SourceKind
@@ -157,6 +159,8 @@ class Source:
     is_ours: Answer
     written_s: float
     wal_until_s: float = 0
+    precedes_upgrade: bool = False
+    needs_settings: bool = False
 
     @property
     def newness(self) -> tuple[float, float]:

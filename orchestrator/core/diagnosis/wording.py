@@ -133,6 +133,10 @@ def _restore(state: ClusterState, source: Source) -> str:
         date = f" of {format_utc(source.newness[0])}" if source.newness[0] else ""
         return f"Continue from the newest data, {source.address}{date}."
     name = "the named snapshot" if source is state.named else f"the backup of {format_utc(source.written_s)}"
+    if source.needs_settings:
+        return f"Restore {name} with its settings. That undoes the upgrade since then, and all later writes."
+    if source.precedes_upgrade:
+        return f"Restore {name}. An upgrade has begun since then, so the WAL's later writes are left out."
     if state.loss and state.loss.at:
         return f"Restore {name}, with the writes up to the deletion."
     if source.wal_until_s:

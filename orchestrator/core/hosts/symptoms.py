@@ -27,11 +27,13 @@ class WalFiles:
     Attributes:
         is_whole: Whether it starts at its first entry, so that it can be replayed without a database.
         begun_s: When its oldest file was created; 0 if the filesystem does not say.
+        images: The images of the control plane's mirror pods in it.
     """
 
     is_whole: bool
     begun_s: int
     written_s: int
+    images: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,13 +123,13 @@ def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
         has_database="database_exists" in facts,
         is_headless="database_headless" in facts,
         is_locked="database_locked" in facts,
-        wal=_read_wal(facts["wal_span"]) if "wal_span" in facts else None,
+        wal=_read_wal(facts["wal_span"], facts.get("wal_images", "")) if "wal_span" in facts else None,
     )
 
 
-def _read_wal(text: str) -> WalFiles:
+def _read_wal(text: str, images: str) -> WalFiles:
     first_file, begun, written = (*text[:200].split(), "", "", "")[:3]
-    return WalFiles(first_file == _FIRST_WAL_FILE, to_int(begun[:11]), to_int(written[:11]))
+    return WalFiles(first_file == _FIRST_WAL_FILE, to_int(begun[:11]), to_int(written[:11]), _lines(images))
 
 
 def _lines(text: str) -> tuple[str, ...]:

@@ -56,6 +56,7 @@ class WalSource:
         owner: The member that wrote the last segment; None if unknown, as when the segment is encrypted.
         end: The term and index of the last entry; None if they are unknown.
         written_s: When the last segment was last written, in seconds since 1970.
+        images: The images of the control plane's mirror pods in it, if they were asked for.
     """
 
     host: str
@@ -65,6 +66,7 @@ class WalSource:
     owner: WalOwner | None = None
     end: tuple[int, int] | None = None
     written_s: int = 0
+    images: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.host}:{self.directory}" if self.host else self.directory
@@ -117,7 +119,10 @@ def parse_wal_listing(host: str, text: str) -> list[WalSource]:
         if kind in SourceKind.__members__ and is_host_path(directory) and segments:
             owner = read_owner(_decode(facts.get(f"wal_head_{number}", "")))
             end = read_last_position(_decode(facts.get(f"wal_tail_{number}", "")))
-            sources.append(WalSource(host, directory, SourceKind[kind], segments, owner, end, to_int(written_s)))
+            images = tuple(facts.get(f"wal_images_{number}", "")[:10_000].split())
+            sources.append(
+                WalSource(host, directory, SourceKind[kind], segments, owner, end, to_int(written_s), images)
+            )
     return sources
 
 

@@ -140,7 +140,7 @@ class RevisionClock:
         if not self._revisions:
             raise RefusedError(
                 f"the WAL has no readable Lease of kube-system, so the time of its writes is unknown; {advice}",
-                suggest_point(last_revision),
+                suggest_command("changes"),
             )
         is_set_back = any(start_s <= time_s <= end_s for start_s, end_s in self._table.set_back)
         if is_set_back or not self._table.times_s:

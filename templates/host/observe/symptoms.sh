@@ -7,6 +7,7 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
 {% include "host/lib/kubernetes/recent_log.sh" %}
+{% include "host/lib/kubernetes/mirrored_images.sh" %}
 read_only_disks() {
     for directory in "$data" "$wal"; do
         disk=$(df -P "$directory" 2>/dev/null) || continue
@@ -20,9 +21,10 @@ database_facts() { # DATABASE
     if [ -s "$1" ] && command -v od >/dev/null && ! has_database_header "$1"; then fact database_headless echo yes; fi
     if ! flock -n "$1" true; then fact database_locked echo yes; fi
 }
-wal_facts() { # FILE...: reports the first file's name and birth, and the last write.
+wal_facts() { # FILE...: reports the first file's name and birth, the last write, and the control plane's images.
     [ -f "$1" ] || return 0
     fact wal_span echo "${1##*/}" "$(stat -c %W "$1")" "$(stat -c %Y "$@" | sort -n | tail -n 1)"
+    fact wal_images mirrored_images "$@"
 }
 
 existing_files() { # Reads a log, and prints those of the files that it misses which exist.

@@ -4,8 +4,10 @@
 #   data, member, wal   etcd's data volume, its `member` directory, and its WAL directory if that is separate
 #   base_directory      the directory of the backup that the WAL is replayed onto, if that backup is on a master
 #   owners              if set, only the WALs of these members have their end reported, which costs megabytes each.
-#                       It has the members' ids as protobuf varints in hex, separated by `|`.
+#                       It has the members' ids as protobuf varints in hex, separated by `|`. Their WALs are also
+#                       searched for the images of the control plane, which show an upgrade.
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/kubernetes/mirrored_images.sh" %}
 quick_gzip() { # The default level takes several times as long.
     if command -v gzip >/dev/null; then gzip -c -1; else cat; fi
 }
@@ -42,6 +44,7 @@ describe() { # KIND DIRECTORY
     if [ "$1" != ARCHIVE ] && is_wanted "$last"; then
         head -c 256 "$last" | base64 | fact "wal_head_$number"
         last_data "$last" | quick_gzip | base64 | fact "wal_tail_$number"
+        if [ -n "$owners" ]; then fact "wal_images_$number" mirrored_images "$2"/*.wal; fi
     fi
     number=$((number + 1))
 }

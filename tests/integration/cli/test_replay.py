@@ -186,9 +186,9 @@ def test_refusal_prints_a_command_for_the_nearest_point(options, nearest):
 
 def test_wal_without_at_prints_a_command_that_works():
     refused = run("snapshot ls base.db namespaces --wal wal", USAGE)
-    names = run(printed_command("next:", refused.err)).out
-    assert "kube-system" in names
-    assert "shop" not in names
+    command = printed_command("next:", refused.err)
+    assert command == "changes --wal wal"
+    assert "shop" in run(command).out
 
 
 def test_directory_without_segments_prints_a_command_that_works():

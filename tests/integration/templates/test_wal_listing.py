@@ -4,6 +4,7 @@ import pytest
 
 from orchestrator.app.restore.relay_links import owner_pattern
 from orchestrator.core.replay.sources import parse_wal_listing
+from tests.support.kubernetes_objects import pod_bytes
 from tests.support.wal import committed, encode_segments, numbered, put, segment_name
 
 LIVE, KEPT = "8e9e05c52164694d", "1bc3c398fb3c146"
@@ -24,3 +25,20 @@ def test_only_the_wanted_members_have_their_end_read(host, wanted, read):
     sources = parse_wal_listing("master-1", host.look("observe/wal.sh", owners=owner_pattern(wanted), **values).stdout)
     assert len(sources) == 2
     assert [source.owner.member_id for source in sources if source.end] == read
+
+
+@pytest.mark.every_shell
+def test_only_mirror_pods_show_an_upgrade(host):
+    values = (
+        pod_bytes("kube-apiserver", "a", "v1.34.3"),
+        pod_bytes("etcd", "a", "3.6.4-0"),
+        pod_bytes("kube-scheduler", "a", "v1.34.3"),
+        pod_bytes("etcd", "a", "3.7.0", is_mirror=False),
+        b"a Node has pulled kube-apiserver:v1.35.0",
+    )
+    (segment,) = encode_segments(committed(numbered([put(b"key", value) for value in values])), member=int(LIVE, 16))
+    (host.member / "wal").mkdir(parents=True)
+    (host.member / "wal" / segment_name()).write_bytes(segment)
+    places = {"data": host.member.parent, "member": host.member, "state": host.state, "cluster": "test"}
+    (source,) = parse_wal_listing("a", host.look("observe/wal.sh", owners=owner_pattern([LIVE]), **places).stdout)
+    assert source.images == ("etcd:3.6.4", "kube-apiserver:v1.34.3")

@@ -1,0 +1,95 @@
+"""A backup that an upgrade has followed is not rolled forward."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.backups.catalog import StoredBackup, describe_backup
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.symptoms import read_symptoms
+from orchestrator.core.model.finding import block
+from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
+from tests.support.builders import masters, snapshot_facts
+from tests.support.clues import NOW_S, clues
+from tests.support.next_steps import render_after
+from tests.unit.core.diagnosis.recorded_logs import ETCD, LOGS
+
+OLD = "1.33.4"
+NEW = "1.34.3"
+
+
+def running(*servers, kubelet=OLD, quorum=False):
+    hosts = {}
+    for facts, version in zip(masters(len(servers), quorum=quorum).values(), servers, strict=True):
+        pods = tuple(replace(pod, image=f"{pod.component}:v{version}") for pod in facts.pods)
+        hosts[facts.host] = replace(facts, pods=pods, kubelet=replace(facts.kubelet, version=kubelet))
+    return hosts
+
+
+def backup(version, age_s=7200):
+    metadata = describe_backup("prod-1", "", masters()["master-1"], snapshot_facts(), kubernetes_versions=(version,))
+    return StoredBackup("prod-1-a", NOW_S - age_s, True, metadata=metadata)
+
+
+def advice(facts, wal_images="", findings=(), **changes):
+    """Return the options of the restore that is advised when all databases are damaged."""
+    log = LOGS[ETCD, "zeroed-database"]
+    damaged = read_symptoms({"component_log": log, "wal_span": f"7-9.wal 0 {NOW_S}", "wal_images": wal_images})
+    symptoms = {(host, ControlPlaneComponent.ETCD): damaged for host in facts}
+    found = clues(facts, symptoms=symptoms, can_restore_settings=True, backups={"a.db": backup(OLD)})
+    step = diagnose(replace(found, **changes), findings).next_step
+    return render_after("check -i i.yml")(step).removeprefix("orchestrator restore -i i.yml --snapshot ")
+
+
+@pytest.mark.parametrize(
+    ("recorded", "images", "has_begun"),
+    [
+        (Versions((NEW,)), f"kube-apiserver:v{OLD} kube-apiserver:v{NEW}", False),
+        (Versions(("1.33.9",)), "kube-apiserver:v1.33.10", True),
+        (Versions((OLD, NEW)), "", True),
+        (Versions((OLD,), ("3.5.16",)), "etcd:3.5.21", True),
+        (Versions.of_backup((), "3.5.16"), "etcd:3.5.21", False),
+        (Versions.of_backup((), "3.5.16"), "etcd:3.6.4", True),
+        (Versions(), f"kube-apiserver:v{NEW} etcd:3.6.4", False),
+        (Versions(), f"kube-apiserver:v{OLD} kube-apiserver:v{NEW}", True),
+        (Versions(("nonsense",)), "etcd: :", False),
+    ],
+)
+def test_a_newer_version_shows_an_upgrade(recorded, images, has_begun):
+    assert has_upgrade_begun(recorded, (), images.split()) == has_begun
+
+
+@pytest.mark.parametrize("named", [{}, {"snapshot": "a.db", "snapshot_versions": Versions((OLD,))}])
+@pytest.mark.parametrize(
+    ("facts", "changes", "options"),
+    [
+        (running(OLD, OLD, OLD), {}, "a.db --at end"),
+        (running(OLD, NEW, OLD), {}, "a.db --with-settings"),
+        (running(OLD, NEW, OLD), {"can_restore_settings": False}, "a.db"),
+        (running(OLD, OLD, OLD), {"wal_images": f"kube-apiserver:v{NEW}"}, "a.db"),
+        (running(NEW, NEW, NEW, kubelet=NEW), {}, "a.db"),
+        (running(NEW, NEW, "1.35.0", kubelet=NEW), {}, "a.db --with-settings"),
+    ],
+)
+def test_advised_restore_stays_before_the_upgrade(named, facts, changes, options):
+    assert advice(facts, **named, **changes) == options
+
+
+def test_backup_from_after_the_upgrade_is_rolled_forward():
+    backups = {"a.db": backup(OLD), "b.db": backup(NEW, age_s=60)}
+    assert advice(running(NEW, NEW, NEW), backups=backups) == "b.db --at end"
+
+
+def test_blocker_that_the_old_settings_cure_is_no_obstacle():
+    missing = block("missing-image", "master-1", "the new image is missing", "")
+    assert advice(running(NEW, OLD, OLD), findings=[missing]) == "a.db --with-settings"
+
+
+@pytest.mark.parametrize(("today", "has_point"), [(OLD, True), (NEW, False)])
+def test_point_before_a_deletion_may_lie_after_the_upgrade(today, has_point):
+    earlier = {"master-1": EarlierData(deleted_at=10**9, keys_before=900)}
+    result = diagnose(clues(running(today, quorum=True), earlier=earlier, backups={"a.db": backup(OLD)}))
+    assert ("--at" in render_after("check -i i.yml")(result.next_step)) == has_point
+    assert ("--at" in result.state.loss.finding.remedy) == has_point
