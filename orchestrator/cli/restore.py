@@ -38,7 +38,7 @@ def check(
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
     from orchestrator.adapters.screen.check_tables import print_check, print_verdict
-    from orchestrator.app.restore.check import CheckRequest, check_cluster
+    from orchestrator.app.check.command import CheckRequest, check_cluster
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show, show_around_error

@@ -38,8 +38,8 @@ def salvage(
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
-    from orchestrator.app.backups import salvage as salvaging
-    from orchestrator.app.backups.salvage_request import SalvageRequest
+    from orchestrator.app.salvage import command as salvaging
+    from orchestrator.app.salvage.request import SalvageRequest
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show

@@ -13,10 +13,10 @@ from pathlib import Path
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.stores.codec import make_codec_options
 from orchestrator.app.backups.take import BackupRequest, take_backup
+from orchestrator.app.check.command import CheckRequest, check_cluster
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rehearsal.local import rehearse
-from orchestrator.app.restore.check import CheckRequest, check_cluster
 from orchestrator.app.runs import history
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot

@@ -7,14 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 
-from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
-from orchestrator.app.session.local_snapshot import reading_progress
-from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
-from orchestrator.core.backups.catalog import recorded_kubernetes_versions
+from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core.cost.comparison import (
     KeyComparison,
     count_objects,
@@ -25,17 +21,10 @@ from orchestrator.core.cost.comparison import (
     merge_namespaces,
 )
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
-from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost, ResourceCost
 from orchestrator.core.model.replay import ReplayFacts
-from orchestrator.core.settings.snapshot import SnapshotSettings
-from orchestrator.core.settings.upgrade import Versions
-from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.members import ResponseError
-from orchestrator.etcd.snapshot import SnapshotFacts
-from orchestrator.kubernetes.contents import Contents, ContentsReader
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,51 +38,6 @@ class DetailedCost:
 
     cost: Cost
     rows: tuple[ResourceCost, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class SnapshotScan:
-    """Everything that was collected in one pass over a snapshot file.
-
-    Attributes:
-        facts: The properties of the file, such as its revision, sha256 and members.
-        contents: A summary of the Kubernetes objects in the snapshot.
-        index: The index of the snapshot's keys that is compared with the live keys.
-        keys: The snapshot's keyspace, from which the HashKV after a revision bump is predicted.
-        nodes: The address of each Node, by name.
-    """
-
-    facts: SnapshotFacts
-    contents: Contents
-    index: KeyIndex
-    keys: Keyspace
-    nodes: NodeAddresses
-    settings: SnapshotSettings
-
-    def versions(self, metadata: bytes) -> Versions:
-        """Return the snapshot's versions. Without mirror pods, only the backup's ``metadata`` has Kubernetes'."""
-        own = Versions.of_snapshot(self.settings)
-        return Versions(own.kubernetes or recorded_kubernetes_versions(metadata, self.facts), own.etcd)
-
-
-async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
-    """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
-    cluster.reporter.note(f"reading {path}")
-    reader = ContentsReader()
-    index = KeyIndex()
-    settings_reader = SettingsReader()
-    with reading_progress(path, cluster.reporter) as progress:
-        snapshot = open_snapshot(
-            path, reader, index, settings_reader, allow_unhashed="unhashed" in overrides, progress=progress
-        )
-    contents = reader.result()
-    await decrypt_settings(settings_reader, cluster)
-    settings = settings_reader.result(snapshot.facts.cluster_version or "")
-    nodes = settings.nodes.values()
-    addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
-    managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
-    facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
-    return SnapshotScan(facts, contents, index, snapshot.keys, addresses, settings)
 
 
 async def compute_cost(

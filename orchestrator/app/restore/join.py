@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.diagnosis import diagnose_control_plane
+from orchestrator.app.check.diagnosis import diagnose_control_plane
 from orchestrator.app.restore.planning import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.restore.replacement import plan_replacement

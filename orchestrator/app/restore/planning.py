@@ -9,17 +9,18 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
-from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.restore.cost import SnapshotScan, compute_cost, scan_snapshot
+from orchestrator.app.restore.cost import compute_cost
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.restore.settings import find_old_settings
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
+from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
@@ -160,7 +161,7 @@ async def _explain_outage(
     if not needs_diagnosis(preflight.findings):
         return tuple(preflight.findings)
 
-    from orchestrator.app.diagnosis import add_remedy
+    from orchestrator.app.check.diagnosis import add_remedy
 
     return await add_remedy(cluster, preflight.observation, preflight.findings, snapshot, versions)
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from orchestrator.app.backups.salvage_request import SalvageRequest, new_salvage_path
 from orchestrator.app.replay.request import Confirmation
+from orchestrator.app.salvage.request import SalvageRequest, new_salvage_path
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -42,7 +42,7 @@ async def load_source(request: SnapshotRequest | SalvageRequest, session: Sessio
     if isinstance(request, SnapshotRequest):
         return await load_snapshot(request, session)
 
-    from orchestrator.app.backups.salvage import salvage
+    from orchestrator.app.salvage.command import salvage
 
     cluster = await session.cluster()
     await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])  # the plan will need them all

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.app.diagnosis import diagnose_control_plane
+from orchestrator.app.check.diagnosis import diagnose_control_plane
 from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import (
     RunState,

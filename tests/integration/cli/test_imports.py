@@ -86,8 +86,8 @@ def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: P
     assert not modules & {"jinja2", "nacl"}
     assert not ours(modules, "core.diagnosis", "app.objects", "core.objects", "core.rehearsal", "app.runs.reports")
     # These parse the options, and let the plan say what `--at end` would save.
-    assert ours(modules, "app.backups.", "app.replay.", "core.replay.") == {
-        "app.backups.salvage_request",
+    assert ours(modules, "app.backups.", "app.salvage.", "app.replay.", "core.replay.") == {
+        "app.salvage.request",
         "app.replay.locations",
         "app.replay.request",
         "core.replay.point",

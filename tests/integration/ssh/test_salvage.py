@@ -13,8 +13,8 @@ import pytest
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
-from orchestrator.app.backups.salvage import salvage
-from orchestrator.app.backups.salvage_request import SalvageRequest
+from orchestrator.app.salvage.command import salvage
+from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest

@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.restore.check import CheckRequest, check_cluster
+from orchestrator.app.check.command import CheckRequest, check_cluster
 from orchestrator.app.session.checking import PreflightResult, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session

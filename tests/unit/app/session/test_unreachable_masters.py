@@ -12,10 +12,10 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.codec import CodecOptions
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.backups.salvage import salvage
-from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.backups.schedules import plan_schedule
 from orchestrator.app.backups.take import back_up
+from orchestrator.app.salvage.command import salvage
+from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.catalog import describe_backup

@@ -8,9 +8,9 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.files import write_snapshot
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.backups.salvage_remains import Remains
-from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.backups.salvage_search import Base, Search
+from orchestrator.app.salvage.remains import Remains
+from orchestrator.app.salvage.request import SalvageRequest
+from orchestrator.app.salvage.search import Base, Search
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from orchestrator.app.backups.salvage_remains import Remains
-from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.backups.salvage_search import Salvaged, Search
+from orchestrator.app.salvage.remains import Remains
+from orchestrator.app.salvage.request import SalvageRequest
+from orchestrator.app.salvage.search import Salvaged, Search
 from orchestrator.core.replay.sources import in_order_of_preference
 from orchestrator.core.text import group_reasons, printable
 from orchestrator.engine.observe import Observation

@@ -7,8 +7,8 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from orchestrator.app.backups.salvage_request import SalvageRequest
 from orchestrator.app.replay.locations import wal_locations
+from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
 from orchestrator.core.backups.locations import HostLocation, NewestInDirectory

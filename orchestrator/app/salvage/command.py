@@ -7,12 +7,12 @@
 from __future__ import annotations
 
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.backups.salvage_advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
-from orchestrator.app.backups.salvage_bases import Bases
-from orchestrator.app.backups.salvage_remains import find_remains
-from orchestrator.app.backups.salvage_request import SalvageRequest
-from orchestrator.app.backups.salvage_search import Search
 from orchestrator.app.replay.wal import WalAccess
+from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
+from orchestrator.app.salvage.bases import Bases
+from orchestrator.app.salvage.remains import find_remains
+from orchestrator.app.salvage.request import SalvageRequest
+from orchestrator.app.salvage.search import Search
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from orchestrator.app.diagnosis import first_clues, investigate
-from orchestrator.app.restore.cost import scan_snapshot
+from orchestrator.app.check.diagnosis import first_clues, investigate
 from orchestrator.app.session import checking
 from orchestrator.app.session.health import compare_members, report_full_database
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.backup_metadata import check_wal_archives

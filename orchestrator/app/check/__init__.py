@@ -1,0 +1,1 @@
+"""`check`, and the diagnosis that other commands share with it."""

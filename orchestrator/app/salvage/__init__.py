@@ -1,0 +1,1 @@
+"""Make a snapshot from the data that is left on the masters."""

@@ -1,0 +1,64 @@
+"""Read all that the checks and the plan need from a snapshot, in one pass."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.local_snapshot import reading_progress
+from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
+from orchestrator.core.backups.catalog import recorded_kubernetes_versions
+from orchestrator.core.hosts.completion import NodeAddresses
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.settings.upgrade import Versions
+from orchestrator.etcd.keyindex import KeyIndex
+from orchestrator.etcd.keyspace import Keyspace
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.kubernetes.contents import Contents, ContentsReader
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotScan:
+    """Everything that was collected in one pass over a snapshot file.
+
+    Attributes:
+        facts: The properties of the file, such as its revision, sha256 and members.
+        contents: A summary of the Kubernetes objects in the snapshot.
+        index: The index of the snapshot's keys that is compared with the live keys.
+        keys: The snapshot's keyspace, from which the HashKV after a revision bump is predicted.
+        nodes: The address of each Node, by name.
+    """
+
+    facts: SnapshotFacts
+    contents: Contents
+    index: KeyIndex
+    keys: Keyspace
+    nodes: NodeAddresses
+    settings: SnapshotSettings
+
+    def versions(self, metadata: bytes) -> Versions:
+        """Return the snapshot's versions. Without mirror pods, only the backup's ``metadata`` has Kubernetes'."""
+        own = Versions.of_snapshot(self.settings)
+        return Versions(own.kubernetes or recorded_kubernetes_versions(metadata, self.facts), own.etcd)
+
+
+async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
+    """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
+    cluster.reporter.note(f"reading {path}")
+    reader = ContentsReader()
+    index = KeyIndex()
+    settings_reader = SettingsReader()
+    with reading_progress(path, cluster.reporter) as progress:
+        snapshot = open_snapshot(
+            path, reader, index, settings_reader, allow_unhashed="unhashed" in overrides, progress=progress
+        )
+    contents = reader.result()
+    await decrypt_settings(settings_reader, cluster)
+    settings = settings_reader.result(snapshot.facts.cluster_version or "")
+    nodes = settings.nodes.values()
+    addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
+    managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
+    facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
+    return SnapshotScan(facts, contents, index, snapshot.keys, addresses, settings)
