@@ -82,25 +82,24 @@ def expired_certificates(facts: HostFacts, *others: Certificate) -> list[str]:
     return list(dict.fromkeys(found.path for found in certificates if found and found.state == "expired"))
 
 
-def renewal_command(host: Host, facts: HostFacts, expired: Sequence[str]) -> str:
-    """Return a shell line that renews these files, or else the control plane's among them. Empty if none is known.
+def renewal_commands(host: Host, facts: HostFacts, expired: Sequence[str]) -> tuple[str, ...]:
+    """Return the commands that renew these files, or else the control plane's among them. Empty if none is known.
 
     kubeadm renews no CA. It also leaves kubelet's kubeconfig alone, because kubelet normally renews that itself.
     """
     if not facts.renewal or any(path.endswith("ca.crt") for path in expired):
-        return ""
+        return ()
     if set(expired) != {KUBELET_KUBECONFIG}:
-        return f"{shell_line(facts.renewal)} && {end_processes_command(ControlPlaneComponent.API_SERVER, *CONTROLLERS)}"
+        return shell_line(facts.renewal), end_processes_command(ControlPlaneComponent.API_SERVER, *CONTROLLERS)
     options = ["--node-name", host.node]
     if server := dict(facts.needs.servers).get(KUBELET_KUBECONFIG):
         options += ["--control-plane-endpoint", server.removeprefix("https://")]
-    steps = (
+    return (
         shell_line(("mv", "--backup=numbered", KUBELET_KUBECONFIG, f"{KUBELET_KUBECONFIG}.expired")),
         # Without a version, kubeadm asks the internet for the newest one.
         f"{shell_line((*_NEW_KUBELET_KUBECONFIG, *options))} --kubernetes-version $(kubeadm version -o short)",
         shell_line(("systemctl", "restart", host.units.kubelet)),
     )
-    return " && ".join(steps)
 
 
 def _matches_hostname(names: frozenset[str], host: str) -> bool:

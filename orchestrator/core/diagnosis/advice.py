@@ -10,7 +10,7 @@ from orchestrator.core.checks.health import etcdctl_command
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.state import ClusterState, Source, SourceKind
+from orchestrator.core.diagnosis.state import ClusterState, Evidence, Source, SourceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, decide
 from orchestrator.core.diagnosis.wording import describe
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -33,6 +33,7 @@ class Diagnosis:
     sentences: tuple[str, ...]
     next_step: NextStep | None
     choices: tuple[tuple[str, NextStep], ...] = ()
+    evidence: tuple[Evidence, ...] = ()
 
     @property
     def text(self) -> str:
@@ -90,7 +91,7 @@ def _etcdctl_master(state: ClusterState, clues: Clues) -> HostFacts:
 
 def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | None:
     if verdict.cause:
-        return _run_on(verdict.hosts[0], verdict.cause.command, clues)
+        return _run_on(verdict.hosts[0], " && ".join(verdict.cause.commands), clues)
     if verdict.source:
         return _restore(verdict.source, verdict.hosts, state, clues)
     if verdict.if_lost and verdict.if_lost.source:

@@ -99,6 +99,6 @@ def _with_move_back(state: ClusterState, clues: Clues) -> ClusterState:
     cause = Cause(
         f"etcd has no data in {path}, but {directory} has this cluster's, of {format_utc(source.written_s)}",
         "move it back, unless you have a newer backup elsewhere; then check again",
-        f"{shell_line(('mkdir', '-p', posixpath.dirname(path)))} && {shell_line(('mv', '-T', directory, path))}",
+        (f"{shell_line(('mkdir', '-p', posixpath.dirname(path)))} && {shell_line(('mv', '-T', directory, path))}",),
     )
     return replace(state, members=(replace(member, data=Data.UNKNOWN, fault=cause),))

@@ -47,7 +47,7 @@ def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms) -> Ca
     summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"
     remedy = "nothing shows that its data is damaged: look at the host's load, disk and firewall, or restart etcd"
     quote = facts.member.refusal or "".join(subject.log.complaints[:1])
-    return Cause(summary, remedy, "top -b -n 1 | head -n 20", Outlook.UNKNOWN, quote)
+    return Cause(summary, remedy, ("top -b -n 1 | head -n 20",), Outlook.UNKNOWN, quote)
 
 
 def find_cause(
@@ -78,7 +78,7 @@ def _why_down(subject: Subject) -> Cause:
         return (not_started(subject) if pod_of(subject.facts, subject.component) else None) or known
     if fatal:
         remedy = f"no remedy is known; review the last change of {subject.settings}"
-        return Cause(f"{subject.component} exits", remedy, subject.show_settings, Outlook.UNKNOWN, fatal)
+        return Cause(f"{subject.component} exits", remedy, (subject.show_settings,), Outlook.UNKNOWN, fatal)
     return oom_kill(subject) or not_started(subject) or _from_complaints(subject) or _without_error(subject)
 
 
@@ -108,7 +108,7 @@ def _slow_disk(subject: Subject) -> Cause | None:
     if not (message := _complaint(subject, _SLOW_DISK)):
         return None
     remedy = "stop what else uses that disk, or give etcd a faster one"
-    return Cause(f"the disk under {subject.directory} is too slow for etcd", remedy, "vmstat 1 5", quote=message)
+    return Cause(f"the disk under {subject.directory} is too slow for etcd", remedy, ("vmstat 1 5",), quote=message)
 
 
 def _from_complaints(subject: Subject) -> Cause | None:
@@ -127,15 +127,15 @@ def _without_error(subject: Subject) -> Cause:
     ]
     if refusals and not subject.log.last:
         remedy = f"correct what kubelet names, in {subject.settings} or on the host"
-        return Cause(f"kubelet cannot start {name}", remedy, subject.show_settings, quote=refusals[0])
+        return Cause(f"kubelet cannot start {name}", remedy, (subject.show_settings,), quote=refusals[0])
     if subject.symptoms.is_log_outdated:
         return subject.restart(f"{name} has not started since its files were changed", "wait, or restart it")
     if subject.log.was_stopped:
         suspects = "kubelet and the runtime, at their probes and cgroup drivers" if pod else "its journal"
         remedy = f"find out what stops it: look at {suspects}"
-        return Cause(f"{name} was told to stop, and has not failed", remedy, subject.show_journal, Outlook.UNKNOWN)
+        return Cause(f"{name} was told to stop, and has not failed", remedy, (subject.show_journal,), Outlook.UNKNOWN)
     quote = next(iter((*subject.log.complaints, subject.log.last)))
     state = "does not renew its lease" if name in CONTROLLERS else "is down"
     summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
     remedy = f"the cause is not known: a start can take a minute; if it lasts, read the journal of {subject.unit}"
-    return _slow_disk(subject) or Cause(summary, remedy, subject.show_journal, Outlook.UNKNOWN, quote)
+    return _slow_disk(subject) or Cause(summary, remedy, (subject.show_journal,), Outlook.UNKNOWN, quote)

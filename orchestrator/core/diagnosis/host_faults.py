@@ -113,9 +113,11 @@ def not_started(subject: Subject) -> Cause | None:
     if log.fatal or state == "activating":
         command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", unit))
         outlook = Outlook.REPAIRABLE if is_pod else Outlook.UNKNOWN
-        return Cause(f"{unit} does not stay up", "correct what its log names", command, outlook, log.fatal or log.last)
-    command = shell_line(("systemctl", "restart", unit))
+        return Cause(
+            f"{unit} does not stay up", "correct what its log names", (command,), outlook, log.fatal or log.last
+        )
+    commands = [shell_line(("systemctl", "restart", unit))]
     if state == "masked":
-        command = f"{shell_line(('systemctl', 'unmask', unit))} && {command}"
+        commands.insert(0, shell_line(("systemctl", "unmask", unit)))
     quote = "".join(log.complaints[:1]) if state == "failed" else ""
-    return Cause(f"{unit} is {state}", f"start {unit}", command, Outlook.STOPPED, quote)
+    return Cause(f"{unit} is {state}", f"start {unit}", tuple(commands), Outlook.STOPPED, quote)

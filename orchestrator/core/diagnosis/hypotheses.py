@@ -68,7 +68,7 @@ def _host_fault(subject: Subject, message: str) -> Cause | None:
         return subject.repair(f"{name} may open too few files", "raise LimitNOFILE", subject.show_settings)
     if _says(message, "input/output error|structure needs cleaning"):
         remedy = "copy what is readable, then repair or replace the disk"
-        return Cause(f"the disk of {name} is failing", remedy, "dmesg | tail -n 40", Outlook.UNKNOWN)
+        return Cause(f"the disk of {name} is failing", remedy, ("dmesg | tail -n 40",), Outlook.UNKNOWN)
     return None
 
 

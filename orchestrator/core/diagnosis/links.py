@@ -87,4 +87,4 @@ class Links:
         if not clauses:
             return None
         remedy = "open that port in the firewalls and security groups, or repair the route or the name's address"
-        return Cause(", and ".join(clauses), remedy, _SHOW_FIREWALL)
+        return Cause(", and ".join(clauses), remedy, (_SHOW_FIREWALL,))

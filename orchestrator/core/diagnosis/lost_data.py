@@ -54,7 +54,7 @@ def find_data_loss(
     if is_new_member and (host := next((host for host, earlier in traces.items() if earlier.unmounted), "")):
         what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
         remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
-        return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, "lsblk -f")), []
+        return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
 
     backups = _backups_before(clues, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.

@@ -110,7 +110,7 @@ def _outdated_peer_url(member: Member, clues: Clues, roster: Roster) -> Cause | 
         return Cause(summary, "give it the old address again: etcd needs a quorum to accept a new one")
     update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
     return Cause(
-        summary, "tell them the new one", etcdctl_command(clues.facts[member.host], *update, endpoints=serving)
+        summary, "tell them the new one", (etcdctl_command(clues.facts[member.host], *update, endpoints=serving),)
     )
 
 
@@ -136,7 +136,7 @@ def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tu
     remedy = "correct them, or put them back"
     if not (has_traces or symptoms):
         remedy += "; if the host was reset, `put-back` brings its files from a backup, and `restore` its data"
-    return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, command)
+    return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 
 def _why_foreign(facts: HostFacts, roster: Roster) -> str:
@@ -161,7 +161,7 @@ def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, 
     if facts.member.is_learner and facts.member.live and roster.serving(clues):
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)
-        return Data.SOUND, Cause("the member is a learner, which has no vote", "promote it", promote)
+        return Data.SOUND, Cause("the member is a learner, which has no vote", "promote it", (promote,))
     return (Data.SOUND if facts.member.live else Data.UNKNOWN), None
 
 

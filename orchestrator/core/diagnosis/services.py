@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.checks.trust import expired_certificates, renewal_command
+from orchestrator.core.checks.trust import expired_certificates, renewal_commands
 from orchestrator.core.diagnosis.causes import find_cause, find_stopped_kubelet
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
@@ -74,13 +74,13 @@ def _certificates(host: Host, facts: HostFacts, vitals: Vitals) -> Service:
     expired = expired_certificates(facts, *vitals.login_certificates)
     if not expired:
         return Service(ServiceKind.CERTIFICATES, host.name, None if "openssl" in facts.machine.missing_tools else True)
-    command = renewal_command(host, facts, expired)
+    commands = renewal_commands(host, facts, expired)
     more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
-    tool = "" if command else " with the tool that issued them"
+    tool = "" if commands else " with the tool that issued them"
     remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
-    if command and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which would expire in turn
+    if commands and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which would expire in turn
         remedy = "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
-    cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, command)
+    cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, commands)
     return Service(ServiceKind.CERTIFICATES, host.name, False, cause)
 
 
@@ -92,7 +92,7 @@ def _component(kind: ServiceKind, host: Host, clues: Clues, works: Answer, *, ha
     if not is_set_up(host, facts, component):
         reasons = [f": {fault.what}" for name in _MANIFEST_CHECKS for fault in facts.faults if fault.name == name]
         command = shell_line(("ls", "-la", host.paths.manifests))
-        cause = Cause(f"no {component} runs{''.join(reasons[:1])}", "correct its manifest, or put it back", command)
+        cause = Cause(f"no {component} runs{''.join(reasons[:1])}", "correct its manifest, or put it back", (command,))
     elif symptoms := clues.symptoms.get((host.name, component)):
         response = clues.vitals[host.name].api_response if kind is ServiceKind.API_SERVER else ""
         cause = find_cause(component, host, facts, symptoms, response)
@@ -108,7 +108,7 @@ def _endpoint(host: Host, vitals: Vitals) -> Service:
     cause = Cause(
         f"the API server works, but {dead[0].url}, the address in {dead[0].kubeconfig}, does not",
         "repair what provides that address: the load balancer, kube-vip, keepalived or DNS",
-        shell_line(("curl", "-ksSm5", f"{dead[0].url}/version")),
+        (shell_line(("curl", "-ksSm5", f"{dead[0].url}/version")),),
         Outlook.UNKNOWN,
     )
     return Service(ServiceKind.ENDPOINT, host.name, False, cause if vitals.is_api_ready else None)

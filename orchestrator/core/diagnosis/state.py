@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.model.finding import Finding
+from orchestrator.errors import NextStep
 
 Answer = bool | None
 """Yes, no, or not known."""
@@ -28,13 +29,14 @@ class Cause:
     Attributes:
         summary: The cause, as a clause.
         remedy: Empty if the member's data must be replaced, because the way to do that depends on the other members.
-        command: A shell line for that host, which repairs the cause or shows what to repair; empty if none is known.
+        commands: What root runs on that host to repair the cause, or to see what to repair. Each is printed on a line
+            of its own, and depends on the success of the one before.
         quote: The line of the log that shows the cause.
     """
 
     summary: str
     remedy: str = ""
-    command: str = ""
+    commands: tuple[str, ...] = ()
     outlook: Outlook = Outlook.REPAIRABLE
     quote: str = ""
 
@@ -45,6 +47,22 @@ class Cause:
     @property
     def has_repair(self) -> bool:
         return self.outlook in (Outlook.STOPPED, Outlook.REPAIRABLE)
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """Something that differs or has changed, and may or may not be the cause.
+
+    Attributes:
+        what: A whole sentence.
+        undo: A command for the laptop that reverts the change.
+        commands: What root runs on ``host`` to revert it, if there is no ``undo``.
+    """
+
+    what: str
+    undo: NextStep | None = None
+    host: str = ""
+    commands: tuple[str, ...] = ()
 
 
 class Data(StrEnum):
@@ -117,9 +135,13 @@ class ServiceKind(StrEnum):
     CERTIFICATES = "certificates"
     KUBELET = "kubelet"
     API_SERVER = "api-server"
+    READS = "reads"
+    CURRENT_DATA = "current-data"
+    WRITES = "writes"
     ENDPOINT = "endpoint"
     CONTROLLER_MANAGER = "controller-manager"
     SCHEDULER = "scheduler"
+    NODE = "node"
 
 
 @dataclass(frozen=True, slots=True)

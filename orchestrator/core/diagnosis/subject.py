@@ -60,12 +60,12 @@ class Subject:
         etcd = self.facts.member.config
         return etcd.data if etcd and self.is_etcd else "/var/log"
 
-    def repair(self, summary: str, remedy: str, command: str) -> Cause:
-        return Cause(summary, f"{remedy}; {self.then_start}", command)
+    def repair(self, summary: str, remedy: str, *commands: str) -> Cause:
+        return Cause(summary, f"{remedy}; {self.then_start}", commands)
 
     def restart(self, summary: str, remedy: str) -> Cause:
         """Kubelet forgets a pod's back-off when it restarts, but leaves a running container alone."""
-        command = shell_line(("systemctl", "restart", self.unit))
+        commands = [shell_line(("systemctl", "restart", self.unit))]
         if pod_of(self.facts, self.component) and not self.is_etcd:
-            command = f"{end_processes_command(self.component)}; {command}"
-        return Cause(summary, remedy, command, Outlook.STOPPED)
+            commands.insert(0, f"{end_processes_command(self.component)} || true")
+        return Cause(summary, remedy, tuple(commands), Outlook.STOPPED)

@@ -23,9 +23,13 @@ _SERVICE_NAMES = {
     ServiceKind.CERTIFICATES: "the certificates",
     ServiceKind.KUBELET: "kubelet",
     ServiceKind.API_SERVER: "every API server",
+    ServiceKind.READS: "that every kind of object can be read",
+    ServiceKind.CURRENT_DATA: "that the API servers serve current data",
+    ServiceKind.WRITES: "that writes are accepted",
     ServiceKind.ENDPOINT: "the address in the kubeconfig",
     ServiceKind.CONTROLLER_MANAGER: "the controller-manager",
     ServiceKind.SCHEDULER: "the scheduler",
+    ServiceKind.NODE: "the masters' Nodes",
 }
 
 

@@ -101,7 +101,8 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
 
     subprocess.run(["rm", "-r", host.member], check=True)
     subprocess.run(
-        ["sh", "-c", diagnosis(host, member, members_on_disk=(), data_entries=()).verdict.cause.command], check=True
+        ["sh", "-c", "\n".join(diagnosis(host, member, members_on_disk=(), data_entries=()).verdict.cause.commands)],
+        check=True,
     )
     with snapshots.running(member, host.member.parent):
         assert master(host, member).member.live.kube_system_uid == "old-uid"

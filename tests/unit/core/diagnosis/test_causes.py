@@ -136,7 +136,7 @@ def test_host_names_the_cause(changes, printed, expected):
 
 def test_unmounted_disk_is_mounted():
     cause = etcd_cause(altered(FACTS, members_on_disk=()), EarlierData(unmounted="/mnt/master-pd"))
-    assert (cause.outlook, cause.command) == (Outlook.REPAIRABLE, "mount /mnt/master-pd")
+    assert (cause.outlook, cause.commands) == (Outlook.REPAIRABLE, ("mount /mnt/master-pd",))
 
 
 @pytest.mark.parametrize(
