@@ -134,9 +134,9 @@ class ServiceKind(StrEnum):
 
     CERTIFICATES = "certificates"
     KUBELET = "kubelet"
+    DISK = "disk"
     API_SERVER = "api-server"
     READS = "reads"
-    CURRENT_DATA = "current-data"
     WRITES = "writes"
     ENDPOINT = "endpoint"
     CONTROLLER_MANAGER = "controller-manager"

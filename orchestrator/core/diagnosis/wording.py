@@ -22,9 +22,9 @@ _MAX_CAUSES = 3
 _SERVICE_NAMES = {
     ServiceKind.CERTIFICATES: "the certificates",
     ServiceKind.KUBELET: "kubelet",
+    ServiceKind.DISK: "the speed of etcd's disk",
     ServiceKind.API_SERVER: "every API server",
-    ServiceKind.READS: "that every kind of object can be read",
-    ServiceKind.CURRENT_DATA: "that the API servers serve current data",
+    ServiceKind.READS: "that all objects are readable and current",
     ServiceKind.WRITES: "that writes are accepted",
     ServiceKind.ENDPOINT: "the address in the kubeconfig",
     ServiceKind.CONTROLLER_MANAGER: "the controller-manager",
