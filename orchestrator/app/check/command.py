@@ -16,7 +16,6 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.backup_metadata import check_wal_archives
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.findings import cause_findings, with_remedy
-from orchestrator.core.diagnosis.roster import read_roster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.report.check import CheckResult
@@ -54,7 +53,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         clues = first_clues(cluster, observation, source.address, scan.versions(source.metadata))
     else:
         clues = first_clues(cluster, observation)
-    serving = read_roster(clues).serving(clues)
+    serving = clues.roster.serving
     comparison = await compare_members(cluster, serving, even_if_large=request.compare_data)
     findings = (*preflight.findings, *comparison, *await report_full_database(cluster, serving))
     if any(facts.wal_archivers.strip() for facts in clues.facts.values()):

@@ -10,7 +10,6 @@ from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S, find_data_loss
 from orchestrator.core.diagnosis.members import find_rivals, read_members
-from orchestrator.core.diagnosis.roster import read_roster
 from orchestrator.core.diagnosis.services import read_services
 from orchestrator.core.diagnosis.sources import (
     backup_sources,
@@ -27,8 +26,8 @@ _FRESH_BACKUP_S = 120
 
 
 def assemble_state(clues: Clues) -> ClusterState:
-    roster = read_roster(clues)
-    serving = roster.serving(clues)
+    roster = clues.roster
+    serving = roster.serving
     members = read_members(clues, roster)
     state = ClusterState(
         members,

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.hosts.vitals import Vitals
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.settings.upgrade import Versions
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Clues:
     """The answers to all queries, by host. A query that has failed leaves no entry.
 
@@ -45,14 +47,17 @@ class Clues:
     is_aided: bool = False
     now_s: float = 0.0
 
+    @cached_property
+    def roster(self) -> Roster:
+        return Roster(self.inventory, self.facts)
+
     @property
     def master_hosts(self) -> list[Host]:
-        """The masters, with those that the operator has left out."""
-        return [host for host in self.inventory.hosts if host.role in (Role.MASTER, Role.LEFT_OUT)]
+        return self.roster.hosts
 
     @property
     def masters(self) -> dict[str, HostFacts]:
-        return {host.name: self.facts[host.name] for host in self.master_hosts if host.name in self.facts}
+        return self.roster.masters
 
     @property
     def open_run(self) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
-from orchestrator.core.diagnosis.roster import read_roster
 from orchestrator.core.diagnosis.services import COMPONENTS
 from orchestrator.core.diagnosis.state import ClusterState, Data
 from orchestrator.core.hosts.earlier_data import earlier_data_query
@@ -19,8 +18,8 @@ ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 
 
 def vitals_queries(clues: Clues, *, tests_api: bool) -> dict[str, Script]:
-    roster = read_roster(clues)
-    is_degraded = 0 < len(roster.serving(clues)) < len(roster.keys)
+    roster = clues.roster
+    is_degraded = 0 < len(roster.serving) < len(roster.keys)
     return {
         host.name: vitals_query(
             host, facts, peers_of(host.name, clues, roster), finds_etcdctl=is_degraded, tests_api=tests_api
@@ -41,7 +40,7 @@ def member_queries(clues: Clues) -> ComponentQueries:
 
 
 def earlier_data_queries(clues: Clues) -> dict[str, Script]:
-    serving = read_roster(clues).serving(clues)
+    serving = clues.roster.serving
 
     def is_needed(facts: HostFacts) -> bool:
         if facts.member.live:

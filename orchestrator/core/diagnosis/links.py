@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.roster import Roster
 from orchestrator.core.diagnosis.state import Answer, Cause
 from orchestrator.core.hosts.network import url_host, url_port
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.vitals import Peer
 from orchestrator.core.text import join_names
 
@@ -35,7 +35,7 @@ def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
     if etcd is None:
         return []
     peers = []
-    for name, url in roster.peer_urls(clues).items():
+    for name, url in roster.peer_urls.items():
         is_unseen = name not in clues.facts or clues.facts[name].member.config is None
         if name != host and (is_unseen or listens(clues, name)):
             peers.append(Peer(url, etcd.aliases.get(url_host(url), url_host(url)), is_expected=not is_unseen))
@@ -47,7 +47,7 @@ class Links:
 
     def __init__(self, clues: Clues, roster: Roster) -> None:
         self._clues = clues
-        self._urls = roster.peer_urls(clues)
+        self._urls = roster.peer_urls
         running = [
             name
             for name in clues.masters

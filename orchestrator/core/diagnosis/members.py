@@ -9,11 +9,11 @@ from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import may_be_new
-from orchestrator.core.diagnosis.roster import Roster
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.roster import Groups, Roster
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
 
@@ -56,7 +56,7 @@ def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Membe
     output = clues.unreachable.get(member.host)
     is_silent = in_inventory and (output is None or output.failure is Failure.UNREACHABLE)
     declared = {*(host.name for host in clues.inventory.left_out), *clues.inventory.gone}
-    is_declared = not declared.isdisjoint((member.host, roster.peer_urls(clues).get(member.host)))
+    is_declared = not declared.isdisjoint((member.host, roster.peer_urls.get(member.host)))
     return replace(
         member,
         in_inventory=in_inventory,
@@ -75,7 +75,7 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
         configured=facts.member.config is not None,
         running=is_running(clues, member.host) or bool(not facts.member.config and links.is_heard(member.host)),
         cluster_id=facts.member.cluster_id,
-        serves=member.host in roster.serving(clues),
+        serves=member.host in roster.serving,
         reaches_peers=links.reaches_peers(member.host),
         revision=facts.member.revision,
         written_s=facts.volume.data_written_s,
@@ -91,7 +91,7 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
         if link_fault := links.fault_of(member.host):
             link_fault = _outdated_peer_url(member, clues, roster) or link_fault
         return replace(member, data=data, fault=running_fault or link_fault)
-    elif not roster.serving(clues) and (obstacle := _obstacle_to_first_start(member, clues)):
+    elif not roster.serving and (obstacle := _obstacle_to_first_start(member, clues)):
         return replace(member, fault=obstacle)
     else:
         data, fault = _while_down(facts, clues)
@@ -101,11 +101,11 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
 def _outdated_peer_url(member: Member, clues: Clues, roster: Roster) -> Cause | None:
     """Notice a new address in a member's settings, which does not change the one in the cluster's list."""
     etcd = clues.facts[member.host].member.config
-    listed = roster.peer_urls(clues)[member.host]
+    listed = roster.peer_urls[member.host]
     if etcd is None or listed in etcd.peer_urls.split(","):
         return None
     summary = f"etcd has the peer URL {etcd.peer_url}, but the others look for it at {listed}"
-    serving = [facts.member.config.client_url for facts in roster.serving(clues).values() if facts.member.config]
+    serving = [facts.member.config.client_url for facts in roster.serving.values() if facts.member.config]
     if not serving:
         return Cause(summary, "give it the old address again: etcd needs a quorum to accept a new one")
     update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
@@ -158,7 +158,7 @@ def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, 
     if member.serves and not (facts.volume.members_on_disk or clues.inventory.host(member.host).paths.data):
         summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
         return Data.ABSENT, Cause(f"{summary}, and would start again without its data", outlook=Outlook.LOST)
-    if facts.member.is_learner and facts.member.live and roster.serving(clues):
+    if facts.member.is_learner and facts.member.live and roster.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)
         return Data.SOUND, Cause("the member is a learner, which has no vote", "promote it", (promote,))
@@ -191,28 +191,10 @@ def _explain_unserving(member: Member, members: list[Member], clues: Clues) -> M
     return replace(member, fault=find_unserving_cause(clues.inventory.host(member.host), facts, symptoms))
 
 
-def find_rivals(clues: Clues, roster: Roster) -> tuple[tuple[str, ...], ...]:
-    """Return the masters of each cluster, unless the first one is clearly the one that is meant."""
-    if not roster.sides:
-        return ()
-    own, *others = roster.sides
-    # Even damaged data may be worth more than that of a cluster which has just started empty.
-    is_established = not may_be_new(clues.facts[own.hosts[0]], clues.now_s)
-    stopped = [
-        name
-        for name, facts in clues.masters.items()
-        if name not in roster.keys and not (facts.member.live or facts.member.started_new_cluster)
-        if facts.volume.members_on_disk and not (is_established and _while_down(facts, clues)[0] is Data.DAMAGED)
-    ]
-    groups = [own.hosts, *(side.hosts for side in others), *([stopped] if stopped else [])]
-    serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
-    is_clear = 2 * len(own.view.members if serves_alone else own.hosts) > len(clues.master_hosts)
-    # Masters that a restore has left out can come back, and form the old cluster again.
-    restored_to = [max(clues.facts[host].markers.bumped_to for host in hosts) for hosts in groups]
-    if len(groups) == 1 or all(restored_to[0] > revision for revision in restored_to[1:]):
-        return ()
-    is_superseded = any(
-        side.view.revision >= revision > max(restored_to[0], own.view.revision)
-        for side, revision in zip(others, restored_to[1:], strict=False)
-    )
-    return () if is_clear and not is_superseded else tuple(map(tuple, groups))
+def find_rivals(clues: Clues, roster: Roster) -> Groups:
+    """Return the roster's rivals, without those whose data has turned out to be damaged."""
+    # Even damaged data may be worth more than that of a cluster which has started empty.
+    if any(may_be_new(facts, clues.now_s) or facts.member.is_disputed for facts in roster.serving.values()):
+        return roster.rivals()
+    damaged = [name for name in roster.dropped if _while_down(clues.facts[name], clues)[0] is Data.DAMAGED]
+    return roster.rivals(damaged)

@@ -252,6 +252,7 @@ class MemberFacts:
         installed: The version of the etcd binary on the host.
         live: The state that the running member reports; None if it does not respond.
         started_new_cluster: Whether the member has started a new, empty cluster. ``live`` is then None.
+        is_disputed: Whether another master has another Kubernetes cluster's data, and nothing shows which is older.
         refusal: `URL: ERROR` if the member listens at a URL but the TLS handshake fails; otherwise empty.
         etcdctl: The path of an etcdctl that runs on the host. It is looked for only after an alarm or a gateway error.
     """
@@ -266,6 +267,7 @@ class MemberFacts:
     installed: str = ""
     live: LiveMember | None = None
     started_new_cluster: bool = False
+    is_disputed: bool = False
     refusal: str = ""
     etcdctl: str = ""
 

@@ -1,0 +1,211 @@
+"""Find the cluster among the running members, and match etcd's list of its members to the inventory.
+
+The checks, the diagnosis and the guards of `join`, `backup` and `salvage` all ask the roster who the cluster is.
+
+A cluster id alone does not tell clusters apart: `--force-new-cluster` keeps it, and so does a restore or an empty start
+of the member that founded the cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
+from orchestrator.core.hosts.network import url_host
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
+
+Groups = tuple[tuple[str, ...], ...]
+"""The names of masters, by the cluster whose data they have."""
+
+
+@dataclass(frozen=True, slots=True)
+class Side:
+    """The masters whose running members belong together, and what the best informed one reports."""
+
+    view: LiveMember
+    masters: dict[str, HostFacts]
+
+    @property
+    def serving(self) -> dict[str, HostFacts]:
+        return {name: facts for name, facts in self.masters.items() if facts.member.has_quorum}
+
+    def includes(self, facts: HostFacts, live: LiveMember) -> bool:
+        """Return whether this side and a running member list each other."""
+        if live.cluster_id != self.view.cluster_id or not _key_of(facts, self.view):
+            return False
+        return any(_key_of(fellow, live) for fellow in self.masters.values())
+
+    def supersedes(self, others: Iterable[HostFacts]) -> bool:
+        """Return whether this side runs on a restore that has left the ``others`` behind."""
+        restored_to = max(facts.markers.bumped_to for facts in self.masters.values())
+        # A master that joined after the restore has no record of it, but has its revision.
+        reached = (max(facts.markers.bumped_to, facts.member.revision) for facts in others)
+        return self.view.revision >= restored_to > max(reached, default=0)
+
+
+@dataclass(frozen=True)
+class Roster:
+    """Who belongs to the cluster."""
+
+    inventory: Inventory
+    facts: Mapping[str, HostFacts]
+
+    @cached_property
+    def hosts(self) -> list[Host]:
+        """The masters, with those that the operator has left out."""
+        return [host for host in self.inventory.hosts if host.role in (Role.MASTER, Role.LEFT_OUT)]
+
+    @cached_property
+    def masters(self) -> dict[str, HostFacts]:
+        return {host.name: self.facts[host.name] for host in self.hosts if host.name in self.facts}
+
+    @cached_property
+    def sides(self) -> list[Side]:
+        """The cluster comes first. Empty if no member responds."""
+        return sorted(_group_by_side(self.masters), key=self._weight, reverse=True)
+
+    @property
+    def view(self) -> LiveMember | None:
+        return self.sides[0].view if self.sides else None
+
+    @property
+    def serving(self) -> dict[str, HostFacts]:
+        """The masters in the cluster's working quorum."""
+        return self.sides[0].serving if self.sides else {}
+
+    @property
+    def outsiders(self) -> list[str]:
+        """The masters whose members run as another cluster."""
+        return [name for side in self.sides[1:] for name in side.masters]
+
+    @property
+    def started_anew(self) -> list[str]:
+        """The masters that are proven to run a new, empty cluster. They are on no side."""
+        return [name for name, facts in self.masters.items() if facts.member.started_new_cluster]
+
+    @property
+    def down(self) -> list[str]:
+        """The masters whose members are configured, but do not respond."""
+        silent = [name for name, facts in self.masters.items() if facts.member.config and not facts.member.live]
+        return [name for name in silent if name not in self.started_anew]
+
+    @property
+    def dropped(self) -> list[str]:
+        """The masters that are down, and have the data of a member that the cluster does not list."""
+        if self.view is None:
+            return []
+        return [name for name in self.down if name not in self.keys and self.facts[name].volume.members_on_disk]
+
+    @cached_property
+    def keys(self) -> dict[str, str]:
+        """The ``member_key`` in the cluster's list, by host. A member without a host stands for itself."""
+        if self.view is None:
+            return {}
+        matched = self.match(self.view)
+        return matched | {key: key for key in self.view.members if key not in matched.values()}
+
+    @property
+    def peer_urls(self) -> dict[str, str]:
+        """The URL at which the others look for each member."""
+        if self.view:
+            return {host: url for host, key in self.keys.items() for url in self.view.members[key][:1]}
+        return {name: facts.member.config.peer_url for name, facts in self.masters.items() if facts.member.config}
+
+    def groups(self, damaged: Collection[str] = ()) -> Groups:
+        """Return the masters of each side, and then the dropped ones whose data is not ``damaged``."""
+        groups = [tuple(side.masters) for side in self.sides]
+        groups.append(tuple(name for name in self.dropped if name not in damaged))
+        return tuple(filter(None, groups))
+
+    def rivals(self, damaged: Collection[str] = ()) -> Groups:
+        """Return the groups, unless the first one is clearly the cluster that is meant."""
+        groups = self.groups(damaged)
+        others = [self.facts[name] for group in groups[1:] for name in group]
+        if not others or self.sides[0].supersedes(others):
+            return ()
+        return () if self._has_clear_majority() else groups
+
+    def working_side(self, without: str = "") -> Side | None:
+        """Return the cluster. Among rivals, return the only side that serves on other masters than ``without``."""
+        if not self.rivals():
+            return next(iter(self.sides), None)
+        serving = [side for side in self.sides if side.serving.keys() - {without}]
+        return serving[0] if len(serving) == 1 else None
+
+    def match(self, view: LiveMember) -> dict[str, str]:
+        """Return the key under which a member's list has each host."""
+        hosts_by_key: dict[str, str] = {}
+        for name, facts in self.masters.items():
+            if key := _key_of(facts, view):
+                hosts_by_key.setdefault(key, name)
+        silent = []
+        for host in self.unconfigured:
+            free = (key for key in view.members if key not in hosts_by_key)
+            if key := next((key for key in free if self._is_known_as(host, key, view)), None):
+                hosts_by_key[key] = host.name
+            elif host.name not in self.facts:
+                silent.append(host.name)
+        # Behind a NAT gateway, a silent host shares no name with its member. Then only the numbers can be compared.
+        unclaimed = [key for key in view.members if key not in hosts_by_key and not self.is_gone(key, view)]
+        if len(unclaimed) == len(silent):
+            hosts_by_key.update(zip(unclaimed, silent, strict=True))
+        return {name: key for key, name in hosts_by_key.items()}
+
+    @property
+    def unconfigured(self) -> list[Host]:
+        """The masters that are silent or have no settings, and so cannot say which member is theirs."""
+        configured = {name for name, facts in self.masters.items() if facts.member.config}
+        return [host for host in self.hosts if host.name not in configured]
+
+    def is_gone(self, key: str, view: LiveMember) -> bool:
+        return not {key, *view.members[key]}.isdisjoint(self.inventory.gone)
+
+    def _is_known_as(self, host: Host, key: str, view: LiveMember) -> bool:
+        names = {key}
+        for name in map(url_host, view.members[key]):
+            names.add(name)
+            for facts in self.facts.values():
+                names.update(facts.machine.resolves.get(name, ()))
+        return not names.isdisjoint((host.name, host.node, host.address))
+
+    def _is_majority(self, names: Collection[str]) -> bool:
+        return 2 * len(names) > len(self.hosts)
+
+    def _weight(self, side: Side) -> tuple[bool, bool, int, int]:
+        serves_on_most = side.view.has_quorum and self._is_majority(side.masters)
+        others = (facts for name, facts in self.masters.items() if facts.member.live and name not in side.masters)
+        return serves_on_most, side.supersedes(others), len(side.view.members), len(side.masters)
+
+    def _has_clear_majority(self) -> bool:
+        own, *others = self.sides
+        # Masters that a restore has left out can come back, and form the old cluster again.
+        if any(side.supersedes(own.masters.values()) for side in others):
+            return False
+        # Most masters may have been installed anew, while the rest has the data.
+        if own.view.lacks_kube_system or any(facts.member.is_disputed for facts in own.masters.values()):
+            return False
+        serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
+        return self._is_majority(own.view.members if serves_alone else own.masters)
+
+
+def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:
+    """Group the members, the serving ones first: one without a quorum may have missed a change of the list."""
+    sides: list[Side] = []
+    for name, facts in sorted(masters.items(), key=lambda item: not item[1].member.has_quorum):
+        if (live := facts.member.live) is None:
+            continue
+        if own := next((side for side in sides if side.includes(facts, live)), None):
+            own.masters[name] = facts
+        else:
+            sides.append(Side(live, {name: facts}))
+    return sides
+
+
+def _key_of(facts: HostFacts, view: LiveMember) -> str | None:
+    etcd = facts.member.config
+    if etcd is None:
+        return None
+    by_url = (key for key, urls in view.members.items() if etcd.peer_url in urls)
+    return next(by_url, etcd.member if etcd.member in view.members else None)
