@@ -149,8 +149,8 @@ async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster
         "peer_cert": tls.cert,
         "peer_key": tls.key,
         "node": cluster.inventory.host(sponsor.host).node,
-        "address": _advertised_address(cluster, sponsor),
-        "port": str(sponsor.api.port),
+        "api_address": _advertised_address(cluster, sponsor),
+        "api_port": str(sponsor.api.port),
         "urls": tuple(url for urls in sponsor.member.live.members.values() for url in urls),
     }
     facts = await _query(cluster, sponsor.host, Script(file="observe/kubeadm_cluster.sh", values=values))

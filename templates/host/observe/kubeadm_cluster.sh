@@ -1,6 +1,6 @@
 # Reports kubeadm's configuration of the cluster, the Nodes, and which of the members at URLS respond. Changes nothing.
-# values: kubeconfig server peer_ca peer_cert peer_key node address port urls...
-#   node, address, port   this master's own, for which kubeadm renders manifests
+# values: kubeconfig server peer_ca peer_cert peer_key node api_address api_port urls...
+#   node, api_address, api_port   this master's own, for which kubeadm renders manifests
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/etcd/fetch.sh" %}
 {% include "host/lib/etcd/is_answering.sh" %}
@@ -15,10 +15,10 @@ $configuration
 ---
 $(echo "$configuration" | grep '^apiVersion:')
 kind: InitConfiguration
-localAPIEndpoint: {advertiseAddress: "$address", bindPort: $port}
+localAPIEndpoint: {advertiseAddress: "$api_address", bindPort: $api_port}
 nodeRegistration: {name: "$node", criSocket: "unix:///unused"}
 END
-    if error=$(render control-plane all && render etcd local); then
+    if error=$(render "$root" control-plane all && render "$root" etcd local); then
         for component in kube-apiserver kube-controller-manager kube-scheduler etcd; do
             fact "rendered_${component##*-}" cat "$root/etc/kubernetes/manifests/$component.yaml"
         done
@@ -26,7 +26,9 @@ END
         echo "$error" | grep -v 'stack trace' | tail -n 1 | fact render_error
     fi
 )
-render() { timeout 10 kubeadm init phase "$@" --rootfs "$root" --config /kubeadm.yaml 2>&1; }
+render() { # ROOT PHASE SUBPHASE
+    timeout 10 kubeadm init phase "$2" "$3" --rootfs "$1" --config /kubeadm.yaml 2>&1
+}
 
 kubelet_configuration() { # Until 1.23, the ConfigMap's name has the version.
     version=$(echo "$configuration" | sed -n 's/^kubernetesVersion: v\(1\.[0-9]*\).*/\1/p')
