@@ -31,6 +31,7 @@ OVERRIDABLE = (
     "refused-version",
     "runtime-down",
     "service-account-keys",
+    "split-cluster",
     "static-pod-port",
     "static-pod-twice",
     "superseded",

@@ -12,6 +12,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import group_reasons, one_per_line, with_advice
@@ -112,25 +113,24 @@ async def observe(
             facts_by_host[host.name] = result
         else:
             unreachable[host.name] = result
-    return Observation(await _mark_new_clusters(facts_by_host, connections, scripts), unreachable)
+    marked = await _mark_new_clusters(Roster(inventory, facts_by_host), connections, scripts, clock)
+    return Observation(marked, unreachable)
 
 
 async def _mark_new_clusters(
-    facts_by_host: dict[str, HostFacts], connections: Connections, scripts: Mapping[str, str]
+    roster: Roster, connections: Connections, scripts: Mapping[str, str], clock: WallClock
 ) -> dict[str, HostFacts]:
     """Detect etcd members that have bootstrapped a new, empty cluster, and discard the status that they reported.
 
     A member is suspect if its cluster has fewer members than there are masters. A query then checks whether another
     master's database knows the suspect's kube-system namespace. Usually there is no suspect, so no query is sent.
     """
-    checks = list(suspect_new_clusters(facts_by_host))
+    checks = list(suspect_new_clusters(roster, clock.time()))
     results = await asyncio.gather(
         *(connections.query(check.other, check.query.command(scripts[check.query.file])) for check in checks)
     )
-    bootstrapped_hosts = {
-        check.host for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"
-    }
-    return mark_new_clusters(facts_by_host, bootstrapped_hosts)
+    confirmed = [check for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"]
+    return mark_new_clusters(roster.facts, confirmed)
 
 
 def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = None) -> None:

@@ -17,6 +17,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
@@ -118,6 +119,10 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
         )
         for index in range(count)
     }
+
+
+def roster(facts: Mapping[str, HostFacts]) -> Roster:
+    return Roster(inventory(len(facts)), facts)
 
 
 def self_contained(view: HostFacts, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> HostFacts:

@@ -13,6 +13,7 @@ from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encryp
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.backups.secrets import store_secrets_archive
+from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
 from orchestrator.app.session import refusals
 from orchestrator.app.session.checking import find_lasting_blockers
 from orchestrator.app.session.cluster import Cluster
@@ -38,7 +39,9 @@ from orchestrator.core.backups.consistency import (
     find_comparison_point,
 )
 from orchestrator.core.backups.locations import Destination
+from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.report.backups import BackupResult
 from orchestrator.core.settings.since_snapshot import kubernetes_versions
@@ -178,9 +181,16 @@ async def _take_snapshots(
     ``parts`` has the name of each master's temporary file in the spool. Return the snapshots, and for each master that
     failed the reason. Raises OrchestratorError if there is no snapshot.
     """
-    run, snapshots, facts_by_host = new_run_id(cluster.clock), list[_SpooledSnapshot](), observation.facts_by_host
+    run = new_run_id(cluster.clock)
+    snapshots: list[_SpooledSnapshot] = []
+    facts_by_host = observation.facts_by_host
+    roster = Roster(cluster.inventory, facts_by_host)
+    candidates = backup_candidates(roster)
+    outsiders = [facts for side in roster.sides for facts in side.serving.values() if facts not in candidates]
     failed = {host: f"no response: {reason}" for host, reason in observation.reasons.items() if host in parts}
-    for facts in backup_candidates(facts_by_host):
+    for facts in (*candidates, *outsiders):
+        if facts in outsiders and not snapshots:  # theirs are only for the comparison
+            break
         remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
         part = parts[facts.host]
@@ -197,12 +207,12 @@ async def _take_snapshots(
             if not every:
                 break
     if every:
-        tried = {facts.host for facts in backup_candidates(facts_by_host)}
+        tried = {facts.host for facts in (*candidates, *outsiders)}
         failed |= {host: "no response, or no quorum" for host in parts if host not in tried and host not in failed}
     if snapshots:
         return snapshots, failed
     reasons = group_reasons(failed)
-    if backup_candidates(facts_by_host):
+    if candidates:
         raise OrchestratorError(f"backup failed: {'; '.join(reasons)}")  # `check` would suggest a backup
     raise RefusedError(f"backup failed: {'; '.join(('no member responds', *reasons))}", suggest_command("check"))
 
@@ -224,7 +234,8 @@ def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledS
 async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observation:
     """Gather facts from the masters. An unreachable master does not prevent a backup.
 
-    Raises LockedError if an unfinished run, such as a restore, has reserved a master.
+    Raises LockedError if an unfinished run, such as a restore, has reserved a master, and RefusedError if it is
+    unclear which cluster is meant.
     """
     masters = {host.name for host in hosts}
     connected = masters & cluster.remotes.keys()
@@ -232,6 +243,9 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     observation = await cluster.observe_until_quorum(masters)
     refusals.refuse_claimed(observation)
     refusals.refuse_ambiguous_etcd(observation)
+    roster = Roster(cluster.inventory, observation.facts_by_host)
+    for finding in enforce_guard(guard_backup(roster, await confirm_rivals(cluster, roster))):
+        cluster.reporter.note(f"warning: {finding.what}; {finding.remedy}")
     for fault in (
         fault for facts in observation.facts_by_host.values() for fault in facts.faults if fault.name == "second-etcd"
     ):

@@ -20,6 +20,8 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
+from orchestrator.core.backups.catalog import backup_candidates
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.replay.changes import key_filter
 from orchestrator.core.replay.point import Point, describe_point
@@ -69,9 +71,10 @@ async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
     """Save the members' history before the next compaction discards it."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
     refuse_claimed(observation)
-    serving = [facts for facts in observation.facts_by_host.values() if facts.member.has_quorum]
+    candidates = backup_candidates(Roster(cluster.inventory, observation.facts_by_host))
+    serving = [facts for facts in candidates if facts.member.has_quorum]
     reasons = []
-    for facts in sorted(serving, key=lambda facts: facts.member.revision, reverse=True):
+    for facts in serving:
         cluster.reporter.note(f"taking a snapshot on {facts.host}, before a compaction discards the earlier values")
         try:
             await take_snapshot(cluster, facts, spool, "present", new_run_id(cluster.clock))
@@ -79,7 +82,7 @@ async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
             reasons.append(f"{facts.host}: {error}")
         else:
             return spool.part_path("present")
-    reason = "; ".join(reasons) or "the members have no quorum"
+    reason = "; ".join(reasons) or "the members have no quorum, or are not one cluster"
     raise RefusedError(f"cannot read the members' history: {reason}", suggest_command("check"))
 
 

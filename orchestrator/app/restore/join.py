@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.check.diagnosis import diagnose_control_plane
+from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
 from orchestrator.app.restore.planning import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.restore.replacement import plan_replacement
@@ -26,9 +27,11 @@ from orchestrator.core.checks.join import (
 )
 from orchestrator.core.checks.join_settings import check_can_join, check_kept_settings
 from orchestrator.core.checks.outage import needs_diagnosis
+from orchestrator.core.checks.split import guard_join
 from orchestrator.core.diagnosis.findings import with_remedy
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -43,7 +46,7 @@ from orchestrator.engine.observe import read_text
 from orchestrator.errors import RefusedError, suggest_variant
 from orchestrator.ports import HostReadError
 
-_RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member"))
+_RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member", "split-cluster"))
 """The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
 
 
@@ -76,25 +79,27 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     """
     tool = describe_tool(etcd) if etcd else None
     whole = cluster
-    cluster = await _restrict_to_participants(whole, host)
+    roster = await _read_roster(whole)
+    split = enforce_guard(guard_join(roster, await confirm_rivals(whole, roster), host), overrides)
+    cluster = await _restrict_to_participants(whole, roster, host)
     masters = [master.name for master in cluster.inventory.masters]
     has_agent = cluster.distro.etcd.aided  # it mounts the data volume, so nobody else may create that
     method = replace(checking.method_without_tool(cluster), joining="" if has_agent else host)
     preflight = await checking.run_preflight(cluster, None, overrides | _RESTORE_ONLY_CHECKS, method)
     refusals.refuse_claimed(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
-    aided = has_agent and agent_can_join(facts_by_host, host)
-    peers = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
+    aided = has_agent and agent_can_join(roster, host)
+    peers = list(healthy_peers(roster, host).values())
     join_findings = (
-        *check_join(facts_by_host, host, aided=aided),
+        *check_join(roster, host, aided=aided),
         *check_can_join(facts_by_host[host], peers),
         *check_kept_settings(facts_by_host[host], peers),
     )
     join_findings = tuple(apply_overrides(finding, overrides) for finding in join_findings)
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     if has_agent and not aided:
-        join_findings += tuple(check_join_past_agent(cluster.inventory, facts_by_host, host))
-    findings = join_findings + _relevant_findings(preflight.findings, masters)
+        join_findings += tuple(check_join_past_agent(Roster(cluster.inventory, facts_by_host), host))
+    findings = split + join_findings + _relevant_findings(preflight.findings, masters)
     findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)
     phases = JoinPlanner(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name(), host, tool).phases()
@@ -133,23 +138,24 @@ async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> 
     return findings
 
 
-async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:
+async def _read_roster(cluster: Cluster) -> Roster:
+    observation = await cluster.observe([master.name for master in cluster.inventory.masters], all_must_answer=False)
+    refusals.refuse_claimed(observation)
+    return Roster(cluster.inventory, observation.facts_by_host)
+
+
+async def _restrict_to_participants(cluster: Cluster, roster: Roster, host: str) -> Cluster:
     """Return the cluster with only the joining master and the masters that form the quorum.
 
     The remaining masters are left out, because they may be lost or may join later.
     """
-    masters = [master.name for master in cluster.inventory.masters]
-    cluster.inventory.master(host)
-    observation = await cluster.observe(masters, all_must_answer=False)
-    quorum_masters = healthy_peers(observation.facts_by_host, host)
-    if quorum_masters and host in observation.facts_by_host:
-        await _require_etcd_unit(cluster, observation.facts_by_host[host], observation.facts_by_host[quorum_masters[0]])
-        _require_etcd_config(cluster, observation.facts_by_host[host], quorum_masters)
-    return (
-        cluster.leave_out([name for name in masters if name not in (host, *quorum_masters)])
-        if quorum_masters
-        else cluster
-    )
+    peers = tuple(healthy_peers(roster, host))
+    if not peers:
+        return cluster
+    if host in roster.facts:
+        await _require_etcd_unit(cluster, roster.facts[host], roster.facts[peers[0]])
+        _require_etcd_config(cluster, roster.facts[host], peers)
+    return cluster.leave_out([master.name for master in cluster.inventory.masters if master.name not in (host, *peers)])
 
 
 async def _require_etcd_unit(cluster: Cluster, facts: HostFacts, peer: HostFacts) -> None:

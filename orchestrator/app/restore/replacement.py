@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
 
+from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
@@ -13,6 +14,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.core.checks.join import healthy_peers
 from orchestrator.core.checks.newcomer import check_newcomer, expected_settings, remaining_differences
 from orchestrator.core.checks.replacement import check_replacement, unexplained_members
+from orchestrator.core.checks.split import guard_join
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import peer_address, url_host
@@ -30,6 +32,7 @@ from orchestrator.core.hosts.replacement import (
     needed_paths,
     runtime_socket,
 )
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.start_requirements import format_requirements
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
@@ -55,10 +58,12 @@ async def plan_replacement(
     masters = [master.name for master in cluster.inventory.masters]
     observation = await _observe(cluster, masters, host)
     observed = observation.facts_by_host
-    peers = {name: observed[name] for name in healthy_peers(observed, host)}
+    roster = Roster(cluster.inventory, observed)
+    peers = healthy_peers(roster, host)
     if host not in observed or not is_empty(observed[host]) or not any(map(can_sponsor, peers.values())):
         return None
     refusals.refuse_claimed(observation)
+    split = enforce_guard(guard_join(roster, await confirm_rivals(cluster, roster), host), overrides)
     cluster = cluster.leave_out([name for name in masters if name not in (host, *peers)])
     cluster.reporter.note(f"{host} is empty: checking what kubeadm needs")
     new = await _examine(cluster, observed[host], peers, gone)
@@ -67,7 +72,7 @@ async def plan_replacement(
     newcomer = plan_newcomer(new, run, ignores_objections=ignores_objections)
     carried = carry_settings(newcomer, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
-    findings = (*check_replacement(new, cluster.inventory, peers), *check_newcomer(new, expected, peers))
+    findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_newcomer(new, expected, peers))
     findings = _refuse_blocked(cluster, new, findings, overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
     planner = ReplacementPlanner(new, healthy, cluster.distro, laptop_name(), carried.files, ignores_objections)
@@ -90,7 +95,8 @@ async def plan_replacement(
 async def _observe(cluster: Cluster, masters: Collection[str], host: str) -> Observation:
     """Gather the masters' facts. Do without a silent master only if etcd has no member that could be on it."""
     observation = await cluster.observe(masters, all_must_answer=False, optional=set(masters) - {host})
-    peers = [observation.facts_by_host[name].member for name in healthy_peers(observation.facts_by_host, host)]
+    roster = Roster(cluster.inventory, observation.facts_by_host)
+    peers = [peer.member for peer in healthy_peers(roster, host).values()]
     if peers and all(peer.live and len(peer.live.members) == len(peers) for peer in peers):
         return observation
     return await cluster.observe(masters, all_must_answer=False)

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 from orchestrator.adapters.stores.directory import BackupDirectory
+from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
 from orchestrator.app.salvage.bases import Bases
@@ -21,9 +22,11 @@ from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import save_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, verify_download
 from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.checks.split import guard_salvage
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.report.backups import SalvageResult
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
+from orchestrator.errors import OrchestratorError
 
 
 async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
@@ -80,15 +83,13 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
 async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observation:
     """Gather facts from the masters, some of which may be unreachable.
 
-    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum and no
-    other data is named.
+    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum or
+    a rival, and no other data is named.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(observation)
     refusals.refuse_ambiguous_etcd(observation)
-    if not request.directory and any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
-        raise RefusedError(
-            "the members have a quorum: take a backup instead, or name data that was moved aside with --from HOST:DIR",
-            suggest_command("backup", to="."),
-        )
+    if not request.directory:
+        roster = Roster(cluster.inventory, observation.facts_by_host)
+        enforce_guard(guard_salvage(roster, await confirm_rivals(cluster, roster), request.only_host))
     return observation

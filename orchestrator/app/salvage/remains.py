@@ -21,6 +21,7 @@ from orchestrator.core.backups.salvage import (
     wal_end_query,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.call import Script
 from orchestrator.core.replay.salvage_bases import StoredDatabase, parse_databases
 from orchestrator.core.replay.sources import MAX_LISTING_BYTES, SourceKind, WalSource, is_within, parse_wal_listing
@@ -64,7 +65,10 @@ async def find_remains(cluster: Cluster, facts_by_host: Mapping[str, HostFacts],
         elif request.only_host in ("", host):
             remains.failed[host] = "its etcd configuration cannot be read"
     cluster.reporter.note(f"looking for etcd's data on {', '.join(remains.masters) or 'no master'}")
-    await asyncio.gather(*(_list_remains(cluster, facts, request, remains) for facts in remains.masters.values()))
+    roster = Roster(cluster.inventory, facts_by_host)
+    await asyncio.gather(
+        *(_list_remains(cluster, roster, facts, request, remains) for facts in remains.masters.values())
+    )
     remains.candidates = rank_candidates(sorted(remains.candidates, key=lambda candidate: candidate.host))
     rank = {candidate.host: number for number, candidate in enumerate(remains.candidates)}
     remains.databases.sort(key=lambda database: (rank.get(database.host, len(rank)), -database.written_s))
@@ -79,7 +83,9 @@ async def find_remains(cluster: Cluster, facts_by_host: Mapping[str, HostFacts],
     return remains
 
 
-async def _list_remains(cluster: Cluster, facts: HostFacts, request: SalvageRequest, remains: Remains) -> None:
+async def _list_remains(
+    cluster: Cluster, roster: Roster, facts: HostFacts, request: SalvageRequest, remains: Remains
+) -> None:
     host = facts.host
     etcd = facts.member.config
     assert etcd is not None
@@ -87,7 +93,7 @@ async def _list_remains(cluster: Cluster, facts: HostFacts, request: SalvageRequ
     output = await cluster.query(host, Script(file="observe/remains.sh", values=values), MAX_LISTING_BYTES)
     databases = parse_databases(host, output.text)
     wals = list({source.directory: source for source in reversed(parse_wal_listing(host, output.text))}.values())
-    if facts.member.started_new_cluster and not request.only_host:
+    if host in (*roster.started_anew, *roster.outsiders) and not request.only_host:
         remains.failed[host] = "its etcd has started a new cluster"
         databases = [database for database in databases if not remains.is_own(database)]
         wals = [source for source in wals if source.kind is not SourceKind.LIVE]

@@ -9,13 +9,14 @@ This module also chooses the members from which a new backup is taken, and check
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from orchestrator.core.backups.wal_archive import WalArchive, WalCoverage
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
@@ -390,14 +391,16 @@ def backups_to_remove(
     return tuple(sorted(names))
 
 
-def backup_candidates(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
+def backup_candidates(roster: Roster) -> tuple[HostFacts, ...]:
     """Return the masters from which a backup can be taken, highest revision first.
 
-    These are the masters whose etcd members have a quorum. If no member has a quorum, every master whose member
+    These are the masters in the cluster's quorum. If the cluster has no quorum, each of its masters whose member
     responds is returned, because etcd serves a snapshot even without a quorum.
     """
-    responding = [facts for facts in facts_by_host.values() if facts.member.config and facts.member.live]
-    candidates = [facts for facts in responding if facts.member.has_quorum] or responding
+    side = roster.working_side()
+    if side is None:
+        return ()
+    candidates = (side.serving or side.masters).values()
     return tuple(sorted(candidates, key=lambda facts: facts.member.revision, reverse=True))
 
 

@@ -18,7 +18,7 @@ from orchestrator.core.checks.cluster import (
 from orchestrator.core.checks.encryption import check_equal_keys
 from orchestrator.core.checks.etcd import check_etcd_settings, check_proof_possible
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints, check_foreign_clients
-from orchestrator.core.checks.health import check_live_alarms, check_split_cluster
+from orchestrator.core.checks.health import check_live_alarms
 from orchestrator.core.checks.hosts import (
     NEEDED_TOOLS,
     check_api_login,
@@ -31,11 +31,13 @@ from orchestrator.core.checks.membership import check_membership
 from orchestrator.core.checks.node import check_kubelet_and_runtime, check_start_requirements
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
+from orchestrator.core.checks.split import check_split_cluster
 from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
 from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_disk_space
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.replacement import is_empty
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.stored_data import snapshot_data
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
@@ -135,8 +137,9 @@ def _check_cluster(
     """Run the checks that compare the hosts with each other, with the inventory and with the snapshot."""
     masters = [(host, facts_by_host[host.name]) for host in inventory.masters if host.name in facts_by_host]
     yield from check_left_out_masters(inventory, facts_by_host)
-    yield from check_membership(inventory, {host.name: facts for host, facts in masters})
-    yield from check_quorum(inventory, facts_by_host, restores=snapshot is not None)
+    roster = Roster(inventory, facts_by_host)
+    yield from check_membership(roster)
+    yield from check_quorum(roster, restores=snapshot is not None)
     yield from check_client_ports(masters)
     yield from check_foreign_clients(inventory, snapshot, facts_by_host)
     yield from check_peer_addresses(inventory, facts_by_host)
@@ -148,8 +151,8 @@ def _check_cluster(
         host.name: facts_by_host[host.name] for host in inventory.hosts_to_stop if host.name in facts_by_host
     }
     yield from check_certificate_expiry(control_plane)
-    yield from check_live_alarms({host.name: facts for host, facts in masters})
-    yield from check_split_cluster({host.name: facts for host, facts in masters})
+    yield from check_live_alarms(roster.serving)
+    yield from check_split_cluster(roster)
     yield from check_equal_keys({name: facts for name, facts in control_plane.items() if facts.api.is_installed})
     if snapshot:
         yield from check_snapshot_matches(snapshot, masters)

@@ -1,4 +1,4 @@
-"""Health checks for a cluster that has a quorum: alarms, a split cluster, and members whose data differs."""
+"""Health checks for a cluster that has a quorum: alarms, and members whose data differs."""
 
 from __future__ import annotations
 
@@ -17,28 +17,20 @@ HashKV blocks writes while it runs, which took up to 6.5 s for 452 MiB on a load
 """
 
 
-def serving_masters(facts_by_host: Mapping[str, HostFacts]) -> dict[str, HostFacts]:
-    """Return the masters whose member is part of a working quorum."""
-    return {host: facts for host, facts in facts_by_host.items() if facts.member.has_quorum and facts.member.config}
-
-
-def find_master_with_alarm(facts_by_host: Mapping[str, HostFacts], alarm: str) -> HostFacts | None:
+def find_master_with_alarm(serving: Mapping[str, HostFacts], alarm: str) -> HostFacts | None:
     """Return a master whose member reports this alarm, preferably one with etcdctl."""
-    alarmed = [
-        facts
-        for facts in serving_masters(facts_by_host).values()
-        if facts.member.live and alarm in (facts.member.live.alarms or ())
-    ]
+    alarmed = [facts for facts in serving.values() if facts.member.live and alarm in (facts.member.live.alarms or ())]
     return max(alarmed, key=lambda facts: bool(facts.member.etcdctl), default=None)
 
 
-def check_live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_live_alarms(serving: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report alarms that make etcd refuse requests even though it has a quorum."""
-    members = [facts.member.live for facts in serving_masters(facts_by_host).values() if facts.member.live]
+    members = [facts.member.live for facts in serving.values() if facts.member.live]
     if members and all(member.alarms is None for member in members):
         yield unchecked("live-alarm", "", "whether etcd has an alarm: no member reports it", "run `etcdctl alarm list`")
-    if (facts := find_master_with_alarm(facts_by_host, "NOSPACE")) and facts.member.live and facts.member.config:
-        used, total = facts.member.live.used_bytes, facts.volume.database_bytes
+    if (facts := find_master_with_alarm(serving, "NOSPACE")) and facts.member.live and facts.member.config:
+        used = facts.member.live.used_bytes
+        total = facts.volume.database_bytes
         what = (
             f"etcd has the alarm NOSPACE and refuses writes: its database has {format_size(total)}, and its quota is "
             f"{format_size(facts.member.config.quota_bytes)}"
@@ -46,39 +38,13 @@ def check_live_alarms(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Findin
         if used:
             what += f"; {format_size(max(0, total - used))} are free pages, the rest is objects and their history"
         yield warn("live-alarm", "", what, "compact, defragment and disarm; if it fills again, delete objects")
-    if facts := find_master_with_alarm(facts_by_host, "CORRUPT"):
+    if facts := find_master_with_alarm(serving, "CORRUPT"):
         what = "etcd has the alarm CORRUPT and refuses requests: it has found that its members' data differs"
         remedy = (
             f"replace the divergent member with `join`; then run on {facts.host}: "
             f"{etcdctl_command(facts, 'alarm', 'disarm')}"
         )
         yield warn("live-alarm", "", what, remedy)
-
-
-def check_split_cluster(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Warn if the members form separate clusters.
-
-    Also warn if the serving members seem to be a new, empty cluster, while a master outside that cluster has data.
-    """
-    members = {host: facts.member.live for host, facts in serving_masters(facts_by_host).items() if facts.member.live}
-    clusters: dict[str, list[str]] = {}
-    for host, member in members.items():
-        clusters.setdefault(member.cluster_id, []).append(host)
-    listed_names = {name for member in members.values() for name in member.members}
-    outside = [
-        host
-        for host, facts in facts_by_host.items()
-        if facts.member.config and facts.member.config.member not in listed_names and facts.volume.members_on_disk
-    ]
-    if len(clusters) > 1:
-        groups = " | ".join(join_names(hosts) for hosts in clusters.values())
-        yield warn("split-cluster", "", f"the members serve as separate clusters: {groups}", "")
-    elif members and outside and not any(member.kube_system_uid for member in members.values()):
-        what = (
-            f"{join_names(list(members))} may be a new, empty cluster: it shows no kube-system, and lacks "
-            f"{join_names(outside)}"
-        )
-        yield warn("split-cluster", "", what, "")
 
 
 def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] = ()) -> str:

@@ -7,13 +7,13 @@ parameter ``aided`` is true if the distribution's agent replaces the member inst
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from orchestrator.core.checks.health import check_split_cluster
 from orchestrator.core.checks.manual import REGROW_BY_RESTORE, RestoreMethod, check_manual_strategy
 from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
-from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import format_size, pluralize, printable
 from orchestrator.etcd.legacy import has_learners
@@ -22,61 +22,62 @@ ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 
 
-def healthy_peers(facts_by_host: Mapping[str, HostFacts], host: str) -> tuple[str, ...]:
-    """Return the names of the other masters that have a quorum and can therefore add the member of ``host``."""
-    return tuple(name for name, facts in facts_by_host.items() if name != host and facts.member.has_quorum)
+def healthy_peers(roster: Roster, host: str) -> dict[str, HostFacts]:
+    """Return the other masters in the cluster's quorum, which can add the member of ``host``."""
+    side = roster.working_side(without=host)
+    if side is None:
+        return {}
+    return {name: facts for name, facts in side.serving.items() if name != host}
 
 
-def check_join(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool) -> tuple[Finding, ...]:
-    """Check whether the member on ``host`` can be replaced.
+def check_join(roster: Roster, host: str, *, aided: bool) -> tuple[Finding, ...]:
+    """Check whether the member on ``host`` can be replaced, once `split.guard_join` has accepted the cluster.
 
     Block if the other healthy members are not a quorum of the cluster, or if this member is itself healthy.
     """
-    others = [live for name in healthy_peers(facts_by_host, host) if (live := facts_by_host[name].member.live)]
-    if len({live.cluster_id for live in others}) > 1:
-        return (block("quorum-missing", "", "the other masters belong to different clusters", ""),)
-    if not others:
+    facts = roster.facts[host]
+    peers = list(healthy_peers(roster, host).values())
+    if not peers:
         return (block("quorum-missing", "", "no other member responds with a quorum", ""),)
-    if split := next(check_split_cluster({name: facts for name, facts in facts_by_host.items() if name != host}), None):
-        return (block("quorum-missing", "", split.what, ""),)
-    if not any(live.revision for live in others):  # the new member must catch up to this revision
+    if not any(peer.member.revision for peer in peers):  # the new member must catch up to this revision
         return (block("quorum-missing", "", "no other member reported its revision in time", "try again"),)
-    if conflicting := _conflicting_member(facts_by_host, host, others[0]):
+    live = peers[0].member.live
+    assert live is not None
+    if conflicting := _conflicting_member(facts, peers, live):
         what = f"it has the name or the peer URL of {printable(conflicting)}, which the join would remove"
         return (block("members", host, what, "give it its own name and peer URL in its manifest or unit"),)
-    voters = _voters_without(facts_by_host[host], others[0])
-    if 2 * len(others) <= voters:
-        what = f"{len(others)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
+    voters = _voters_without(facts, live)
+    if 2 * len(peers) <= voters:
+        what = f"{len(peers)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
         return (block("quorum-missing", "", what, ""),)
-    obstacles = tuple(_check_other_members(facts_by_host, host, aided=aided))
-    own = facts_by_host[host].member
-    if own.live and own.has_quorum and (own.cluster_id, own.live.ids) == (others[0].cluster_id, others[0].ids):
-        what = f"its member is healthy: it responds at revision {own.revision} and has a quorum"
+    obstacles = (*_check_admission(live, aided=aided), *_check_other_members(facts, peers, aided=aided))
+    if any({host, peers[0].host} <= side.serving.keys() for side in roster.sides):
+        what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"
         return (block("member-healthy", host, what, "name the failed member", can_override=True), *obstacles)
-    return (*_check_admission(others[0], aided=aided), *obstacles)
+    return obstacles
 
 
-def _conflicting_member(facts_by_host: Mapping[str, HostFacts], host: str, live: LiveMember) -> str:
-    """Return the name of another member that has the name or peer URL of the member on ``host``, or an empty string.
+def _conflicting_member(facts: HostFacts, peers: Sequence[HostFacts], live: LiveMember) -> str:
+    """Return the name of another member that has the name or peer URL of the joining one, or an empty string.
 
     Normally the only match in the member list is the failed member itself. A match is taken for another member if it is
     healthy, or if there are several matches.
     """
-    own = _member_identifiers(facts_by_host[host])
-    healthy = {name for peer in healthy_peers(facts_by_host, host) for name in _member_identifiers(facts_by_host[peer])}
+    own = _member_identifiers(facts)
+    healthy = {name for peer in peers for name in _member_identifiers(peer)}
     matches = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
     matches.sort(key=lambda names: names[0] in own)  # sort the failed member last, so that the error names the other
     return next((names[0] for names in matches if len(matches) > 1 or healthy.intersection(names)), "")
 
 
-def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, aided: bool) -> Iterator[Finding]:
+def _check_other_members(facts: HostFacts, healthy: Sequence[HostFacts], *, aided: bool) -> Iterator[Finding]:
     """Block for each other member that would make etcd refuse to add the failed member again after its removal.
 
     etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember).
     etcd also allows only one learner, and the new member joins as a learner unless ``aided`` is set.
     """
-    healthy = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
-    live, own = healthy[0].member.live, _member_identifiers(facts_by_host[host])
+    live = healthy[0].member.live
+    own = _member_identifiers(facts)
     assert live is not None
     if not aided and any(key in own and not has_started(key, urls) for key, urls in live.members.items()):
         return  # the member has already been added
@@ -85,7 +86,7 @@ def _check_other_members(facts_by_host: Mapping[str, HostFacts], host: str, *, a
         if not accounted_for.isdisjoint((key, *urls)) or (aided and key in live.learners):
             continue
         problem = "is a learner, and etcd allows only one" if key in live.learners else "is not known to be healthy"
-        what = f"the member {printable(key)} {problem}: etcd would not add the member of {host}"
+        what = f"the member {printable(key)} {problem}: etcd would not add the member of {facts.host}"
         fallback = REGROW_BY_RESTORE
         if not aided:
             command = _remove_command(healthy[0], key)
@@ -119,19 +120,19 @@ def _check_admission(other: LiveMember, *, aided: bool) -> Iterator[Finding]:
         )
 
 
-def agent_can_join(facts_by_host: Mapping[str, HostFacts], host: str) -> bool:
+def agent_can_join(roster: Roster, host: str) -> bool:
     """Return whether an agent, which acts inside etcd's pod and on its manifest, could replace this member."""
-    facts = facts_by_host[host]
+    facts = roster.facts[host]
     if facts.markers.hold:  # the pod cannot start
         return False
-    others = (facts_by_host[name].member.live for name in healthy_peers(facts_by_host, host))
+    others = (peer.member.live for peer in healthy_peers(roster, host).values())
     return not any(live and _initial_cluster_differs(facts, live) for live in others)
 
 
-def check_join_past_agent(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], host: str) -> Iterator[Finding]:
+def check_join_past_agent(roster: Roster, host: str) -> Iterator[Finding]:
     """Say that this program adds the member although the distribution has an agent, or block if that is unsafe."""
-    peers = [facts_by_host[name] for name in healthy_peers(facts_by_host, host)]
-    facts = facts_by_host[host]
+    peers = list(healthy_peers(roster, host).values())
+    facts = roster.facts[host]
     etcd = facts.member.config
     if etcd is None or not peers:
         return  # other checks report both cases
@@ -146,7 +147,7 @@ def check_join_past_agent(inventory: Inventory, facts_by_host: Mapping[str, Host
         yield block("agent-joins", host, what, "let etcd's pod start there once, and run `join` again")
     else:
         yield warn("agent-joins", host, what, "this run stops the agent there, and adds the member itself")
-        yield from check_manual_strategy(inventory, facts_by_host, RestoreMethod("manual", brings_tool=True))
+        yield from check_manual_strategy(roster.inventory, roster.facts, RestoreMethod("manual", brings_tool=True))
 
 
 def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:

@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.hosts.network import is_address, url_host
-from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import pluralize
 
 _MEMBERS_REMEDY = "name every master once in the inventory, and make the manifests agree"
 
 
-def check_membership(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_membership(roster: Roster) -> Iterator[Finding]:
     """Block unless the masters of the inventory and the members of the cluster are the same set.
 
     The inventory and the running cluster are authoritative, but a manifest's initial cluster may be out of date. Some
     manifests keep the list from the time when their own member joined. Such a list may name members that have left, and
     omit members that joined later.
     """
+    inventory = roster.inventory
+    facts_by_host = {host.name: roster.facts[host.name] for host in inventory.masters if host.name in roster.facts}
     configs = {name: facts.member.config for name, facts in facts_by_host.items() if facts.member.config}
     if len(configs) != len(inventory.masters):
         return  # another check reports an unreadable configuration
@@ -43,7 +45,7 @@ def check_membership(inventory: Inventory, facts_by_host: Mapping[str, HostFacts
         )
     for host, facts in facts_by_host.items():
         if facts.member.live:
-            yield from _check_unknown_members(host, facts.member.live, configs.values(), inventory)
+            yield from _check_unknown_members(host, facts.member.live, roster, names)
 
 
 def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lost_count: int) -> Iterator[Finding]:
@@ -51,7 +53,8 @@ def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lo
 
     ``lost_count`` is the number of masters that the operator has declared lost. The manifest may still list them.
     """
-    others, absent = set(etcd.initial_cluster) - set(names), set(names) - set(etcd.initial_cluster)
+    others = set(etcd.initial_cluster) - set(names)
+    absent = set(names) - set(etcd.initial_cluster)
     if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != lost_count)):
         listed = ", ".join(sorted(etcd.initial_cluster))
         what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
@@ -77,7 +80,8 @@ def _check_advertised_url(
     etcd ignores `initial-advertise-peer-urls` once it has data, but a restore makes that setting the member's peer URL.
     The address of a NAT gateway is accepted if the member list has the same URL.
     """
-    address, own = url_host(etcd.peer_url), facts.machine.own_addresses
+    address = url_host(etcd.peer_url)
+    own = facts.machine.own_addresses
     listed = {url for live in live_members for url in live.members.get(etcd.member, ())}
     listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
     remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
@@ -88,32 +92,25 @@ def _check_advertised_url(
         yield block("members", facts.host, what, remedy)
 
 
-def _check_unknown_members(
-    host: str, live: LiveMember, configs: Collection[EtcdConfig], inventory: Inventory
-) -> Iterator[Finding]:
+def _check_unknown_members(host: str, live: LiveMember, roster: Roster, names: Collection[str]) -> Iterator[Finding]:
     """Block if the running cluster has members that are neither masters of the inventory nor declared lost."""
-    masters = {etcd.member for etcd in configs} | {etcd.peer_url for etcd in configs}
-    unknown = {
-        name if has_started(name, urls) else f"{name} (never started)": (name, urls)
-        for name, urls in live.members.items()
-        if not masters & {name, *urls}
-    }
-    gone = {label for label, (name, urls) in unknown.items() if not {name, *urls}.isdisjoint(inventory.gone)}
-    if gone:
-        what = (
-            f"the running cluster lists {', '.join(sorted(gone))}, which is gone: the restored cluster does not have it"
-        )
+    matched = roster.match(live)
+    unknown = sorted(live.members.keys() - {*matched.values(), *names})
+    if gone := [key for key in unknown if roster.is_gone(key, live)]:
+        what = f"the running cluster lists {_label(gone, live)}, which is gone: the restored cluster does not have it"
         yield warn("old-members", host, what, "never start it on its old disk")
-    remaining = {label: member for label, member in unknown.items() if label not in gone}
-    lost = {host.address for host in inventory.left_out}
-    unexplained = {label for label, (_, urls) in remaining.items() if not {url_host(url) for url in urls} & lost}
-    # Compare counts, because a lost master's peer URL may contain a name instead of its address.
-    if len(remaining) > len(lost):
-        extra = sorted(unexplained or remaining)
+    strangers = [key for key in unknown if key not in gone]
+    # A lost master may share no name with its member.
+    unmatched = [lost for lost in roster.unconfigured if lost.name not in matched]
+    if len(strangers) > len(unmatched):
         yield block(
             "unknown-member",
             host,
             f"the running cluster has {pluralize(len(live.members), 'member')}, and no master of the inventory is "
-            f"{', '.join(extra)}",
-            f"add its host to the inventory; if it is gone for good: --gone {remaining[extra[0]][0]}",
+            f"{_label(strangers, live)}",
+            f"add its host to the inventory; if it is gone for good: --gone {strangers[0]}",
         )
+
+
+def _label(keys: Sequence[str], live: LiveMember) -> str:
+    return ", ".join(key if has_started(key, live.members[key]) else f"{key} (never started)" for key in keys)

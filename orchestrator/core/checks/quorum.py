@@ -2,40 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.hosts.roster import Roster, Side
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import format_utc, pluralize
 
 
-def check_quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
+def check_quorum(roster: Roster, *, restores: bool) -> Iterator[Finding]:
     """Report each member that is down, and the state of the quorum.
 
     ``restores`` is true if a snapshot is going to be restored. A working quorum is then a blocker, because the restore
     would discard everything written since the snapshot. Otherwise the quorum is only reported as information.
     """
-    masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
-    fresh = [name for name, facts in masters.items() if facts.member.started_new_cluster]
-    unresponsive = [name for name, facts in masters.items() if facts.member.config and facts.member.live is None]
-    down = [name for name in unresponsive if name not in fresh]
-    healthy = [facts for facts in masters.values() if facts.member.has_quorum]
-    for name in fresh:
-        what = "etcd has started a new, empty cluster here, as on an empty disk: the other masters have the real data"
-        yield warn("new-cluster", name, what, "")
-    for name in down:
-        yield warn("member-down", name, f"etcd does not respond; {_describe_last_write(masters[name])}", "")
-    if any(facts.member.live and facts.member.live.requires_user for facts in healthy):
+    for host in roster.inventory.masters:
+        if host.name in roster.started_anew:
+            what = "etcd has started a new, empty cluster here: the other masters have the real data"
+            yield warn("new-cluster", host.name, what, "")
+        elif host.name in roster.down:
+            what = f"etcd does not respond; {_describe_last_write(roster.facts[host.name])}"
+            yield warn("member-down", host.name, what, "")
+    # A restore replaces every master's data, so the quorum of any side stands against it.
+    serving = [side for side in roster.sides if side.serving]
+    if any(live.requires_user for side in serving for live in side.serving_views):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
-    if healthy:
-        alarms = sorted({alarm for facts in healthy if facts.member.live for alarm in facts.member.live.alarms or ()})
-        yield _healthy_quorum_finding(
-            max(facts.member.revision for facts in healthy), unresponsive, alarms, restores=restores
-        )
-    elif unresponsive or any(facts.member.live for facts in masters.values()):
-        yield _lost_quorum_finding(inventory, [name for name, facts in masters.items() if facts.member.live])
+    if serving:
+        yield _healthy_quorum_finding(roster, serving[0], restores=restores)
+    is_configured = len(roster.unconfigured) < len(roster.hosts)
+    if is_configured and not roster.serving:
+        yield _lost_quorum_finding(roster)
 
 
 def _describe_last_write(facts: HostFacts) -> str:
@@ -44,10 +41,16 @@ def _describe_last_write(facts: HostFacts) -> str:
     return f"its data was last written at {format_utc(facts.volume.data_written_s)}"
 
 
-def _healthy_quorum_finding(revision: int, down: list[str], alarms: list[str], *, restores: bool) -> Finding:
-    without = f" without {', '.join(down)}" if down else ""
-    kind = f"quorum with the alarm {' and '.join(alarms)}" if alarms else "healthy quorum"
-    what = f"the cluster has a {kind}{without}, at revision {revision}"
+def _healthy_quorum_finding(roster: Roster, side: Side, *, restores: bool) -> Finding:
+    down = sorted((*roster.down, *roster.started_anew))
+    alarms = sorted({alarm for live in side.serving_views for alarm in live.alarms or ()})
+    what = "the cluster"
+    if roster.outsiders:
+        what += f" on {', '.join(side.masters)}"
+    what += f" has a quorum with the alarm {' and '.join(alarms)}" if alarms else " has a healthy quorum"
+    if down:
+        what += f" without {', '.join(down)}"
+    what += f", at revision {max(live.revision for live in side.serving_views)}"
     if not restores:
         return Finding(name="quorum-healthy", severity=Severity.INFO, what=what)
     alternative = "`check` says what the member that is down needs" if down else "for one bad member use `join HOST`"
@@ -61,10 +64,11 @@ def _healthy_quorum_finding(revision: int, down: list[str], alarms: list[str], *
     )
 
 
-def _lost_quorum_finding(inventory: Inventory, responding: list[str]) -> Finding:
-    members = len(inventory.masters) + len(inventory.left_out)
-    if not responding:
+def _lost_quorum_finding(roster: Roster) -> Finding:
+    if not roster.sides:
         return warn("quorum-lost", "", "no etcd member responds", "")
+    members = len(roster.sides[0].view.members)
+    responding = roster.sides[0].masters
     hosts = ", ".join(responding)
     what = f"{len(responding)} of {pluralize(members, 'member')} responding, on {hosts}: there is no quorum"
     return warn("quorum-lost", "", what, "")

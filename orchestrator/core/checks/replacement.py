@@ -18,6 +18,7 @@ from orchestrator.core.hosts.replacement import (
     generated_paths,
     needed_paths,
 )
+from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import join_names, printable
@@ -79,7 +80,8 @@ def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, Ho
         yield block("unknown-member", "", what, "if it is gone for good, name it with --gone")
         return
     remaining = {name: _without_old_members(facts, new) for name, facts in peers.items()}
-    yield from check_join({**remaining, new.host.name: new.expected_facts}, new.host.name, aided=False)
+    roster = Roster(inventory, {**remaining, new.host.name: new.expected_facts})
+    yield from check_join(roster, new.host.name, aided=False)
     if len(peers) == 1 and not new.cluster.adds_learner:
         yield block(
             "join-votes",

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S, find_data_loss
+from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_rivals, read_members
 from orchestrator.core.diagnosis.services import read_services
 from orchestrator.core.diagnosis.sources import (
@@ -20,6 +20,7 @@ from orchestrator.core.diagnosis.sources import (
 )
 from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Data, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.text import format_utc, shell_line
 
 _FRESH_BACKUP_S = 120

@@ -12,11 +12,10 @@ from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
 from orchestrator.core.model.finding import warn
 from orchestrator.core.text import format_duration, pluralize
 
-NEW_CLUSTER_S = 3 * 86400
-"""How long a cluster counts as new: a weekend. After that, the operator is taken to have meant it."""
 _EARLY_REVISION = 100
 _LATE_REVISION = 1000
 _LATE_S = 3600
@@ -29,8 +28,9 @@ def may_be_new(facts: HostFacts, now_s: float) -> bool:
     live = facts.member.live
     if live is None or not facts.member.has_quorum:
         return False
-    is_old = live.kube_system_created_s and now_s - live.kube_system_created_s > NEW_CLUSTER_S
-    return live.lacks_kube_system or bool(live.kube_system_uid and not is_old)
+    if live.lacks_kube_system:
+        return True
+    return bool(live.kube_system_uid) and not is_established(live, now_s)
 
 
 def find_data_loss(

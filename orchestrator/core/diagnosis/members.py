@@ -13,6 +13,7 @@ from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.replacement import can_sponsor
 from orchestrator.core.hosts.roster import Groups, Roster
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
@@ -85,7 +86,8 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
         is_down = data is Data.ABSENT or links.is_heard(member.host) is False
         return replace(member, data=data, fault=fault, serves=False if is_down else None)
     if reason := _why_foreign(facts, roster):
-        data, fault = Data.FOREIGN, Cause(reason, outlook=Outlook.REJECTED)
+        data = Data.FOREIGN
+        fault = _other_installation(facts, roster) or Cause(reason, outlook=Outlook.REJECTED)
     elif member.running:
         data, running_fault = _while_running(member, clues, roster)
         if link_fault := links.fault_of(member.host):
@@ -147,6 +149,23 @@ def _why_foreign(facts: HostFacts, roster: Roster) -> str:
     if roster.view and facts.host not in roster.keys and facts.volume.members_on_disk:
         return "the data is of a member that the cluster does not list"
     return ""
+
+
+def _other_installation(facts: HostFacts, roster: Roster) -> Cause | None:
+    """Notice a master on which `kubeadm init` has made a new CA. New data alone would not let it join."""
+    sponsors = list(filter(can_sponsor, roster.serving.values()))
+    authorities = {sponsor.member.trust.files.get(sponsor.api.client_ca) for sponsor in sponsors} - {None}
+    own = facts.member.trust.files.get(facts.api.client_ca)
+    if not authorities or own in (None, *authorities):
+        return None
+    assert facts.member.config is not None
+    directories = ("/etc/kubernetes", facts.member.config.data)
+    copies = (shell_line(("cp", "-aT", "--backup=numbered", path, f"{path}.before-reset")) for path in directories)
+    return Cause(
+        "another cluster was installed, with its own certificate authority",
+        "copy its files aside and reset it, so that `join` can set it up again",
+        (*copies, "kubeadm reset --force"),
+    )
 
 
 def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, Cause | None]:

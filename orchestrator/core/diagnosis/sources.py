@@ -9,8 +9,8 @@ from dataclasses import replace
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid, has_replaced
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.lost_data import NEW_CLUSTER_S
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.hosts.symptoms import WalFiles
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 

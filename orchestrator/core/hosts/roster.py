@@ -31,6 +31,10 @@ class Side:
     def serving(self) -> dict[str, HostFacts]:
         return {name: facts for name, facts in self.masters.items() if facts.member.has_quorum}
 
+    @property
+    def serving_views(self) -> list[LiveMember]:
+        return [facts.member.live for facts in self.serving.values() if facts.member.live]
+
     def includes(self, facts: HostFacts, live: LiveMember) -> bool:
         """Return whether this side and a running member list each other."""
         if live.cluster_id != self.view.cluster_id or not _key_of(facts, self.view):
@@ -128,8 +132,8 @@ class Roster:
         return () if self._has_clear_majority() else groups
 
     def working_side(self, without: str = "") -> Side | None:
-        """Return the cluster. Among rivals, return the only side that serves on other masters than ``without``."""
-        if not self.rivals():
+        """Return the cluster. If rivals run, return the only side that serves on other masters than ``without``."""
+        if len(self.sides) == 1 or not self.rivals():
             return next(iter(self.sides), None)
         serving = [side for side in self.sides if side.serving.keys() - {without}]
         return serving[0] if len(serving) == 1 else None
@@ -170,11 +174,11 @@ class Roster:
                 names.update(facts.machine.resolves.get(name, ()))
         return not names.isdisjoint((host.name, host.node, host.address))
 
-    def _is_majority(self, names: Collection[str]) -> bool:
+    def is_majority(self, names: Collection[str]) -> bool:
         return 2 * len(names) > len(self.hosts)
 
     def _weight(self, side: Side) -> tuple[bool, bool, int, int]:
-        serves_on_most = side.view.has_quorum and self._is_majority(side.masters)
+        serves_on_most = side.view.has_quorum and self.is_majority(side.masters)
         others = (facts for name, facts in self.masters.items() if facts.member.live and name not in side.masters)
         return serves_on_most, side.supersedes(others), len(side.view.members), len(side.masters)
 
@@ -187,7 +191,7 @@ class Roster:
         if own.view.lacks_kube_system or any(facts.member.is_disputed for facts in own.masters.values()):
             return False
         serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
-        return self._is_majority(own.view.members if serves_alone else own.masters)
+        return self.is_majority(own.view.members if serves_alone else own.masters)
 
 
 def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:

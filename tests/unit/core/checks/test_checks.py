@@ -299,7 +299,7 @@ def test_live_member_missing_from_inventory_blocks() -> None:
     assert (finding.name, finding.host, finding.can_override) == ("unknown-member", FIRST, False)
     assert finding.what.endswith("has 4 members, and no master of the inventory is etcd9")
     assert finding.remedy.endswith("--gone etcd9")
-    assert findings(changed(live=live(**TWO_MEMBERS))) == ()  # the restore brings a removed member back
+    assert not blockers(findings(changed(live=live(**TWO_MEMBERS))))  # the restore brings a removed member back
 
 
 def test_each_lost_member_must_be_declared_gone() -> None:
@@ -320,8 +320,8 @@ def test_unstarted_member_is_identified_by_peer_url() -> None:
     for url, count in ((THREE_MEMBERS["etcd2"], 0), ("https://x:2380", 1)):
         members = LiveMember("3.5.21", "c", {url: (url,)} | live(**TWO_MEMBERS).members, 5, has_quorum=False)
         results = findings(changed(live=members))
-        assert [finding.name for finding in results] == ["unknown-member"] * count
-        assert all("https://x:2380 (never started)" in finding.what for finding in results)
+        assert [finding.name for finding in blockers(results)] == ["unknown-member"] * count
+        assert all("https://x:2380 (never started)" in finding.what for finding in blockers(results))
 
 
 def test_members_are_not_compared_if_a_manifest_is_unreadable() -> None:

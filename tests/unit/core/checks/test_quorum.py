@@ -9,7 +9,7 @@ from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.findings import findings_footer
-from tests.support.builders import altered, inventory, masters
+from tests.support.builders import altered, inventory, masters, roster
 
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
 
@@ -42,10 +42,10 @@ def test_one_member_down_leaves_a_quorum() -> None:
 
 
 def test_healthy_quorum_blocks_only_a_restore() -> None:
-    (healthy,) = check_quorum(inventory(), masters(quorum=True), restores=True)
+    (healthy,) = check_quorum(roster(masters(quorum=True)), restores=True)
     assert healthy.severity is Severity.BLOCK
     assert "--override quorum-healthy" in healthy.remedy
-    (healthy,) = check_quorum(inventory(), masters(quorum=True), restores=False)
+    (healthy,) = check_quorum(roster(masters(quorum=True)), restores=False)
     assert healthy.severity is Severity.INFO
 
 

@@ -8,6 +8,7 @@ from orchestrator.core.backups.catalog import StoredBackup, backups_to_remove, d
 from orchestrator.core.checks import check_all
 from orchestrator.core.checks.health import compare_hashes, skipped_comparison_finding
 from orchestrator.core.checks.join import check_join
+from orchestrator.core.checks.split import guard_join
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.findings import cause_findings, with_remedy
 from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
@@ -17,7 +18,7 @@ from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import HashKv, ResponseError
-from tests.support.builders import altered, inventory, masters, snapshot_facts
+from tests.support.builders import altered, inventory, masters, roster, snapshot_facts
 from tests.support.clues import ENDPOINT, NOW_S, clues, vitals
 from tests.support.next_steps import render_after
 from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
@@ -241,7 +242,7 @@ def test_master_that_was_restored_alone_joins_the_others(changes):
     facts = masters(quorum=True)
     facts["master-1"] = alone(facts["master-1"], ids={"etcd0": "1"}, **changes)
     assert diagnosis(facts)[1] == "orchestrator join -i i.yml master-1"
-    assert check_join(facts, "master-1", aided=False) == ()
+    assert check_join(roster(facts), "master-1", aided=False) == ()
 
 
 def test_masters_that_return_after_a_restore_do_not_outvote_it():
@@ -356,7 +357,7 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
     single_member = replace(masters(quorum=True)["master-1"].member.live, members={"etcd0": ("https://etcd0:2380",)})
     facts["master-1"] = altered(facts["master-1"], live=single_member)
     assert diagnosis(facts)[0].startswith("The masters are not one cluster")
-    assert "may be a new, empty cluster" in check_join(facts, "master-2", aided=False)[0].what
+    assert "may be a new, empty cluster" in next(guard_join(roster(facts), roster(facts).rivals(), "master-2")).what
 
 
 def test_members_that_run_without_a_quorum_keep_their_data():

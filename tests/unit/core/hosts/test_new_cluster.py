@@ -10,8 +10,8 @@ from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.verdict import Remedy, Verdict
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
-from tests.support.builders import altered, inventory, masters
-from tests.support.clues import clues
+from tests.support.builders import altered, masters, roster
+from tests.support.clues import NOW_S, clues
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 
@@ -30,13 +30,21 @@ def with_new_cluster(*down: str, uid: str | None = UID) -> dict[str, HostFacts]:
     }
 
 
+def suspicions(facts):
+    return list(suspect_new_clusters(roster(facts), NOW_S))
+
+
+def marked(facts):
+    return mark_new_clusters(facts, suspicions(facts))
+
+
 def test_intact_cluster_is_not_suspected() -> None:
-    assert list(suspect_new_clusters(masters(quorum=True))) == []
-    assert list(suspect_new_clusters(masters())) == []
+    assert suspicions(masters(quorum=True)) == []
+    assert suspicions(masters()) == []
 
 
 def test_other_masters_are_queried_for_the_suspects_namespace_uid() -> None:
-    suspects = list(suspect_new_clusters(with_new_cluster("master-3")))
+    suspects = suspicions(with_new_cluster("master-3"))
     assert [(suspect.host, suspect.other) for suspect in suspects] == [
         ("master-1", "master-2"),
         ("master-1", "master-3"),
@@ -46,21 +54,21 @@ def test_other_masters_are_queried_for_the_suspects_namespace_uid() -> None:
 
 def test_invalid_uid_is_not_sent_to_other_hosts() -> None:
     for uid in (None, "", "-f /etc/shadow", f"{UID}\n"):
-        assert list(suspect_new_clusters(with_new_cluster(uid=uid))) == []
+        assert suspicions(with_new_cluster(uid=uid)) == []
 
 
 def test_new_cluster_is_neither_a_quorum_nor_a_backup_source() -> None:
-    facts = mark_new_clusters(with_new_cluster("master-2", "master-3"), {"master-1"})
-    assert backup_candidates(facts) == ()
-    findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
+    facts = marked(with_new_cluster("master-2", "master-3"))
+    assert backup_candidates(roster(facts)) == ()
+    findings = {finding.name: finding for finding in check_quorum(roster(facts), restores=False)}
     assert set(findings) == {"new-cluster", "member-down", "quorum-lost"}
     assert diagnose(clues(facts)).state.newest_source.address.startswith("master-2:")
     assert "no etcd member responds" in findings["quorum-lost"].what
 
 
 def test_join_is_suggested_if_the_other_members_are_healthy() -> None:
-    facts = mark_new_clusters(with_new_cluster(), {"master-1"})
-    assert {host_facts.host for host_facts in backup_candidates(facts)} == {"master-2", "master-3"}
-    findings = {finding.name: finding for finding in check_quorum(inventory(), facts, restores=False)}
+    facts = marked(with_new_cluster())
+    assert {host_facts.host for host_facts in backup_candidates(roster(facts))} == {"master-2", "master-3"}
+    findings = {finding.name: finding for finding in check_quorum(roster(facts), restores=False)}
     assert set(findings) == {"new-cluster", "quorum-healthy"}
     assert diagnose(clues(facts)).verdict == Verdict(Remedy.JOIN, ("master-1",))

@@ -1,0 +1,35 @@
+"""Ask whether the masters are one cluster, for the commands that must not choose between several."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.errors import RefusedError, suggest_command
+
+
+async def confirm_rivals(cluster: Cluster, roster: Roster) -> Groups:
+    """Return the rivals as `check` sees them, which reads the logs of those that are down."""
+    if not (roster.rivals() and roster.dropped):
+        return roster.rivals()
+    from orchestrator.app.check.diagnosis import diagnose_control_plane
+
+    diagnosis = await diagnose_control_plane(cluster)
+    return diagnosis.state.rivals
+
+
+def enforce_guard(findings: Iterable[Finding], overrides: frozenset[str] = frozenset()) -> tuple[Finding, ...]:
+    """Raise RefusedError for a blocker, or else return the warnings."""
+    findings = tuple(apply_overrides(finding, overrides) for finding in findings)
+    try:
+        refuse_blocked(findings)
+    except RefusedError as error:
+        if findings[0].name == "quorum-healthy":
+            error.next_step = suggest_command("backup", to=".")
+        else:
+            error.next_step = suggest_command("check")
+        raise
+    return findings
