@@ -37,6 +37,7 @@ class NextStep:
     Attributes:
         kind: Which of the choices it keeps. See the `suggest_` functions.
         options: The changes, by the option's long name: `take_over` for `--take-over`, `from_` for `--from`.
+        commands: For `ssh`: what to run on the host, already quoted. Each command makes a call of its own.
     """
 
     kind: Literal["program", "ours", "variant", "again"]
@@ -44,6 +45,7 @@ class NextStep:
     arguments: tuple[str, ...] = ()
     options: Mapping[str, Change] = field(default_factory=dict, hash=False)
     replaced_value: tuple[str, str] = ("", "")  # a retry has the second value wherever the first was typed
+    commands: tuple[str, ...] = ()
 
     def with_options(self, **options: Change) -> NextStep:
         """Return the step with these changes in place of its own changes to the same options."""

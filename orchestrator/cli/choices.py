@@ -13,6 +13,7 @@ from functools import cache
 from typing import Any
 
 from orchestrator.cli.groups import CommandContext, find_command
+from orchestrator.core.text import quote_readably
 from orchestrator.errors import Change, Exactly, NextStep, OrchestratorError
 
 Value = tuple[str, ...] | int
@@ -98,7 +99,8 @@ def _name(option: Any) -> str:
 def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
     """Return a suggestion as a shell line, or an empty string if it could not run."""
     if step.kind == "program":  # its name is not quoted: it may be a shell variable
-        return f"{step.command} {shlex.join(step.arguments)}"
+        line = " ".join((step.command, *map(quote_readably, step.arguments)))
+        return " && ".join(f"{line} {command}" for command in step.commands) or line
     suggested = apply_step(step, typed, inventory)
     return suggested.shell_line() if suggested else ""
 

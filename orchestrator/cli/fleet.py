@@ -13,7 +13,7 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.core.timeouts import FLEET_JOB_S
 from orchestrator.core.times import parse_period
-from orchestrator.errors import UsageError
+from orchestrator.errors import UsageError, suggest_retry
 
 commands = typer.Typer()
 ACTIONS = ("check", "backup", "verify", "rehearse", "status")
@@ -49,6 +49,7 @@ def fleet(
     ] = "",
     identity: options.Identity = None,
     junit: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML, for CI.")] = None,
+    require_healthy: options.RequireHealthy = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -68,13 +69,25 @@ def fleet(
     from orchestrator.core.inventory.fleet import choose_clusters
     from orchestrator.core.report.fleet import FleetAction
 
+    if require_healthy and action != "check":
+        raise UsageError("--require-healthy is only for `fleet check`", suggest_retry(require_healthy=False))
     if scheduler and identity:
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
     clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
     limit_s = parse_period(time_limit) if time_limit else FLEET_JOB_S
     render_step = partial(render, typed=typed_choices())
     request = FleetRequest(
-        cast(FleetAction, action), file, clusters, limit_s, jobs, etcd, scheduler, identity, junit, render_step
+        cast(FleetAction, action),
+        file,
+        clusters,
+        limit_s,
+        jobs,
+        etcd,
+        scheduler,
+        identity,
+        junit,
+        render_step,
+        require_healthy,
     )
     session = Session(host_timeout=host_timeout, quiet=quiet)
     show(run_command(run_fleet, request, session), session, as_json, print_fleet)

@@ -165,6 +165,9 @@ Verbose = Annotated[
     typer.Option("-v", "--verbose", count=True, show_default=False, help="Show steps and commands; -vv also scripts."),
 ]
 Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the plan.")]
+RequireHealthy = Annotated[
+    bool, typer.Option("--require-healthy", help="Fail the check unless the cluster is healthy.")
+]
 Quiet = Annotated[bool, typer.Option("-q", "--quiet", help="Hide progress.")]
 Diff = Annotated[bool, typer.Option("--diff", help="List every object to be deleted, reverted, recreated.")]
 Confirm = Annotated[

@@ -27,6 +27,7 @@ def check(
     compare_data: Annotated[
         bool, typer.Option("--compare-data", help="Compare even large databases; pauses etcd's writes.")
     ] = False,
+    require_healthy: options.RequireHealthy = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -45,7 +46,7 @@ def check(
 
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
-    request = CheckRequest(source, frozenset(override or ()), take_over, compare_data)
+    request = CheckRequest(source, frozenset(override or ()), take_over, compare_data, require_healthy)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
     result = run_command(check_cluster, request, session)
     if result.has_state and not as_json:

@@ -141,6 +141,17 @@ def shell_line(argv: Sequence[str]) -> str:
     return " ".join(shlex.quote(word) if word.isprintable() else _ansi_c_quote(word) for word in argv)
 
 
+def quote_readably(word: str) -> str:
+    """Quote a word like `shlex.quote`, but so that people can still read one that contains quotes."""
+    if "'" not in word:
+        return shlex.quote(word)
+    if "!" in word:  # an interactive shell expands it between double quotes
+        return "'" + word.replace("'", r"'\''") + "'"
+    for special in '\\"$`':
+        word = word.replace(special, f"\\{special}")
+    return f'"{word}"'
+
+
 def _ansi_c_quote(word: str) -> str:
     return f"$'{''.join(_ESCAPES.get(character) or _escape_unprintable(character) for character in word)}'"
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from rich.console import Console
+from rich.text import Text
 
 from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.layout import (
+    MAX_TERMINAL_WIDTH,
     print_next_command,
     print_rows,
     print_text,
@@ -16,8 +19,12 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.report.check import CheckResult
 from orchestrator.core.report.cluster_state import state_rows
-from orchestrator.core.text import printable
-from orchestrator.errors import Render
+from orchestrator.core.text import printable, strip_controls
+from orchestrator.errors import NextStep, Render
+
+_WORD = re.compile(r"(?:\$\([^)]*\)|\S)+")
+_CONTINUATION = " \\"
+_INDENT = " " * 8
 
 
 def print_check(console: Console, result: CheckResult) -> None:
@@ -43,6 +50,41 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
     for sentence in diagnosis.sentences:
         print_text(console, printable(sentence))
     for condition, step in diagnosis.choices:
-        print_next_command(console, render(step), f"{condition}: ")
-    if diagnosis.next_step and (command := render(diagnosis.next_step)):
-        print_next_command(console, command)
+        _print_step(console, step, render, f"{condition}: ")
+    if diagnosis.next_step and render(diagnosis.next_step):
+        _print_step(console, diagnosis.next_step, render, "next: ")
+    if diagnosis.evidence:
+        console.print()
+        print_text(console, "Evidence, most telling first:", style="bold")
+    for evidence in diagnosis.evidence:
+        print_text(console, printable(evidence.what), "- ")
+        if undo := diagnosis.undo(evidence):
+            _print_step(console, undo, render, "  to undo: ")
+
+
+def _print_step(console: Console, step: NextStep, render: Render, label: str) -> None:
+    """Print each command for a host as an `ssh` call of its own."""
+    if not step.commands:
+        print_next_command(console, render(step), label)
+        return
+    login = strip_controls(render(replace(step, commands=())))
+    for command in step.commands:
+        text = Text(_fold(label + login, strip_controls(command), console.width))
+        text.stylize("bold", 0, len(label))
+        console.print(text, soft_wrap=True)
+        label = "then: ".rjust(len(label))
+
+
+def _fold(start: str, command: str, width: int) -> str:
+    """Continue a long command with backslashes, which the shell of the laptop or of the host removes."""
+    if width > MAX_TERMINAL_WIDTH:
+        return f"{start} {command}"
+    has_inner_quotes = re.search(r"""['"\\]""", command[1:-1])  # there, a space may be part of a name
+    words = [command] if has_inner_quotes else _WORD.findall(command)
+    lines = [start]
+    for word in words:
+        if len(f"{lines[-1]} {word}{_CONTINUATION}") <= width:
+            lines[-1] += f" {word}"
+        else:
+            lines.append(_INDENT + word)
+    return f"{_CONTINUATION}\n".join(lines)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.app.check.diagnosis import first_clues, investigate
@@ -12,15 +11,15 @@ from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.checks import blockers
 from orchestrator.core.checks.backup_metadata import check_wal_archives
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
-from orchestrator.core.diagnosis.findings import cause_findings, with_remedy
+from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, sort_findings
-from orchestrator.core.report.check import CheckResult
+from orchestrator.core.model.finding import sort_findings
+from orchestrator.core.model.outcome import Failure
+from orchestrator.core.report.check import CheckResult, blocker_error, health_error
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, RefusedError
+from orchestrator.errors import OrchestratorError
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +30,7 @@ class CheckRequest:
     overrides: frozenset[str] = frozenset()
     take_over: str = ""
     compare_data: bool = False
+    require_healthy: bool = False
 
 
 async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
@@ -60,26 +60,24 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         findings += tuple(check_wal_archives(cluster.inventory, clues.facts))
     diagnosis = diagnose(await investigate(cluster, replace(clues, comparison=comparison)), findings)
     return CheckResult(
-        (*cause_findings(diagnosis.state), *with_remedy(sort_findings(findings), diagnosis)),
+        (*cause_findings(diagnosis.state), *sort_findings(findings)),
         (*observation.facts_by_host, *observation.unreachable),
         diagnosis,
-        _failure(cluster.inventory, observation, request.take_over, diagnosis) or _refusal(findings, diagnosis),
+        _failure(cluster.inventory, observation, request, diagnosis),
     )
 
 
 def _failure(
-    inventory: Inventory, observation: Observation, taken_over: str, diagnosis: Diagnosis
+    inventory: Inventory, observation: Observation, request: CheckRequest, diagnosis: Diagnosis
 ) -> OrchestratorError | None:
-    has_advice = diagnosis.verdict.if_lost is not None and bool(observation.facts_by_host)
+    # The error's own advice for a silent host, to restore without it, might contradict the verdict.
+    is_silent = any(output.failure is Failure.UNREACHABLE for output in observation.unreachable.values())
+    remedy = "" if is_silent and observation.facts_by_host else None
     try:
-        refuse_claimed(observation, taken_over)
-        observation.require_reachable(inventory, "" if has_advice else None)
+        refuse_claimed(observation, request.take_over)
+        observation.require_reachable(inventory, remedy)
     except OrchestratorError as error:
         return error
-    return None
-
-
-def _refusal(findings: Sequence[Finding], diagnosis: Diagnosis) -> RefusedError | None:
-    """Name the blockers only, because the findings describe them."""
-    names = dict.fromkeys(finding.name for finding in blockers(findings))
-    return RefusedError(f"{', '.join(names)}: a restore is blocked", diagnosis.next_step) if names else None
+    if refusal := blocker_error(diagnosis):
+        return refusal
+    return health_error(diagnosis) if request.require_healthy else None

@@ -13,11 +13,13 @@ from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.catalog import list_scheduled_backups
 from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.checks import check_all
 from orchestrator.core.diagnosis import inquiry
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.findings import with_remedy
+from orchestrator.core.diagnosis.defects import MEANINGS
+from orchestrator.core.diagnosis.findings import verdict_findings
 from orchestrator.core.hosts.earlier_data import read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.symptoms import read_symptoms
@@ -70,16 +72,19 @@ async def investigate(cluster: Cluster, clues: Clues, *, tests_api: bool = True)
 async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
-    return diagnose(await investigate(cluster, first_clues(cluster, observation)))
+    clues = await investigate(cluster, first_clues(cluster, observation))
+    # What would block a restore depends on options that only `check` and `plan` have.
+    findings = check_all(cluster.inventory, None, clues.facts, frozenset())
+    return diagnose(clues, [finding for finding in findings if finding.name in MEANINGS])
 
 
 async def add_remedy(
     cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str, versions: Versions
 ) -> tuple[Finding, ...]:
-    """Let a plan's findings about an outage say what `check` would."""
+    """Add to a plan's findings about an outage what `check` would say."""
     # An API server without its etcd takes seconds to say so, which would lengthen the outage.
     clues = await investigate(cluster, first_clues(cluster, observation, snapshot, versions), tests_api=False)
-    return with_remedy(findings, diagnose(clues))
+    return (*findings, *verdict_findings(diagnose(clues, findings)))
 
 
 async def _ask(

@@ -28,9 +28,11 @@ from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_er
 from orchestrator.core.backups.inspection import verification_lines
 from orchestrator.core.backups.locations import Location, parse_destination
 from orchestrator.core.checks import blockers
+from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.report.check import CheckResult
 from orchestrator.core.report.findings import restore_warnings
-from orchestrator.core.report.fleet import ClusterResult, verdict_for_exit_code
+from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, verdict_for_exit_code
 from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_status import summarize_status
 from orchestrator.core.runs.timeline import find_outage
@@ -60,7 +62,7 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
     return ClusterResult(
         cluster=name,
         inventory=task.inventory,
-        verdict=verdict_for_exit_code(outcome.error.exit_code if outcome.error else 0),
+        verdict=verdict_for_exit_code(outcome.error.exit_code) if outcome.error else outcome.verdict,
         what=outcome.summary,
         age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
         took_s=round(time.monotonic() - started_s, 3),
@@ -125,16 +127,25 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
     return digest.hexdigest()
 
 
-async def _check(_: ClusterTask, session: Session) -> ClusterOutcome:
-    result = await check_cluster(CheckRequest(), session)
-    if result.error:
-        if isinstance(result.error, RefusedError):  # it only names the blockers, and a fleet shows no findings
-            result.error.message = "; ".join(restore_warnings(blockers(result.findings)))
-            result.error.next_step = suggest_command("check")
-        if result.has_state:
-            result.error.message = with_advice(result.error.message, result.diagnosis.summary)
-        raise result.error
-    return ClusterOutcome(f"{result.footer} {result.diagnosis.summary}")
+async def _check(task: ClusterTask, session: Session) -> ClusterOutcome:
+    return check_outcome(await check_cluster(CheckRequest(require_healthy=task.require_healthy), session))
+
+
+def check_outcome(result: CheckResult) -> ClusterOutcome:
+    diagnosis = result.diagnosis
+    is_well = is_healthy(diagnosis.state)
+    # Without a cause, only the further sentences say what is wrong.
+    summary = diagnosis.summary if is_well or diagnosis.verdict.cause else diagnosis.text
+    if error := result.error:
+        if isinstance(error, RefusedError):  # it only names the blockers, and a fleet shows no findings
+            error.message = "; ".join(restore_warnings(blockers(result.findings))) or error.message
+            error.next_step = suggest_command("check")
+        return ClusterOutcome(with_advice(error.message, summary) if result.has_state else error.message, error=error)
+    if is_well:
+        return ClusterOutcome(f"{result.footer} {summary}")
+    if diagnosis.verdict.step is Question.DOES_THE_REST_WORK:
+        return ClusterOutcome(summary, verdict=ClusterVerdict.UNCONFIRMED)
+    return ClusterOutcome(summary, verdict=ClusterVerdict.UNHEALTHY)
 
 
 async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:

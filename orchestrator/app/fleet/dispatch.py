@@ -60,6 +60,7 @@ class FleetRequest:
     identity: Path | None = None
     junit: Path | None = None
     render: Render = render_nothing  # unlike the session's, it can be pickled for a spawned process
+    require_healthy: bool = False
 
 
 async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
@@ -75,6 +76,7 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
         jobs = request.jobs or default_job_count(request.action)
         for task in tasks:
             preload(task)
+    tasks = tuple(task.model_copy(update={"require_healthy": request.require_healthy}) for task in tasks)
     results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
     clusters = sort_worst_last(results)
     junit_error = _write_junit(request.junit, junit_xml(request.action, clusters)) if request.junit else None
@@ -203,11 +205,11 @@ def default_job_count(action: FleetAction) -> int:
 
 
 def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
-    """Return the error to raise if any cluster's verdict is not good, or else None.
+    """Return the error to raise if any cluster's verdict is a failure, or else None.
 
     The error takes its exit code and its suggested command from the cluster with the highest exit code.
     """
-    failures = [result for result in results if result.verdict is not ClusterVerdict.GOOD]
+    failures = [result for result in results if result.verdict.is_failure]
     if not failures:
         return None
     if all(map(lacked_worker, results)):

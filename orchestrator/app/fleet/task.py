@@ -10,7 +10,7 @@ from orchestrator.core.backups.catalog import StoredBackup, require_newest_good
 from orchestrator.core.backups.locations import Location, parse_location
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.report.fleet import FleetAction
+from orchestrator.core.report.fleet import ClusterVerdict, FleetAction
 from orchestrator.errors import OrchestratorError
 from orchestrator.frozen import Frozen
 
@@ -34,6 +34,7 @@ class ClusterTask(Frozen):
     etcd: str = ""
     identity: str = ""
     host_timeout: str = ""
+    require_healthy: bool = False
 
     def session(self, inventory: Inventory) -> Session:
         return Session(declared=inventory, host_timeout=self.host_timeout, quiet=True)
@@ -47,11 +48,13 @@ class ClusterOutcome:
         summary: The line to show for the cluster.
         taken_at_s: The Unix time of the backup that the action took or examined, if there is such a backup.
         error: The problem that the action found, if any.
+        verdict: The verdict if there is no error.
     """
 
     summary: str
     taken_at_s: float | None = None
     error: OrchestratorError | None = None
+    verdict: ClusterVerdict = ClusterVerdict.GOOD
 
 
 async def find_newest_backup(policy: BackupPolicy, session: Session) -> tuple[Location, StoredBackup]:

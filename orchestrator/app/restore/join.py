@@ -28,7 +28,7 @@ from orchestrator.core.checks.join import (
 from orchestrator.core.checks.join_settings import check_can_join, check_kept_settings
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.split import guard_join
-from orchestrator.core.diagnosis.findings import with_remedy
+from orchestrator.core.diagnosis.findings import verdict_findings
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.roster import Roster
@@ -129,13 +129,13 @@ async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> 
         refusals.refuse_blocked(findings)
         return findings
     diagnosis = await diagnose_control_plane(cluster)
-    findings = with_remedy(findings, diagnosis)
     try:
         refusals.refuse_blocked(findings)
     except RefusedError as error:
+        error.message = "\n".join((error.message, *map(printable, diagnosis.sentences)))
         error.next_step = diagnosis.next_step
         raise
-    return findings
+    return (*findings, *verdict_findings(diagnosis))
 
 
 async def _read_roster(cluster: Cluster) -> Roster:

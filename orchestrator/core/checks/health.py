@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
-from orchestrator.core.text import format_size, join_names, shell_line
+from orchestrator.core.text import format_size, join_names, shell_line, to_int
 from orchestrator.etcd.legacy import etcdctl_prefix
 from orchestrator.etcd.members import HashKv, ResponseError
 
@@ -38,12 +39,9 @@ def check_live_alarms(serving: Mapping[str, HostFacts]) -> Iterator[Finding]:
         if used:
             what += f"; {format_size(max(0, total - used))} are free pages, the rest is objects and their history"
         yield warn("live-alarm", "", what, "compact, defragment and disarm; if it fills again, delete objects")
-    if facts := find_master_with_alarm(serving, "CORRUPT"):
+    if find_master_with_alarm(serving, "CORRUPT"):
         what = "etcd has the alarm CORRUPT and refuses requests: it has found that its members' data differs"
-        remedy = (
-            f"replace the divergent member with `join`; then run on {facts.host}: "
-            f"{etcdctl_command(facts, 'alarm', 'disarm')}"
-        )
+        remedy = "replace the divergent member with `join`; `check` then prints the command that clears the alarm"
         yield warn("live-alarm", "", what, remedy)
 
 
@@ -60,8 +58,22 @@ def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] 
         *(tls if etcd.client_url.startswith("https:") else ()),
     )
     user = ("--user=root",) if facts.member.live and facts.member.live.requires_user else ()
-    program = (*etcdctl_prefix(facts.member.version), facts.member.etcdctl or "etcdctl")
-    return shell_line((*program, *options, *user, *arguments))
+    words = shell_line((*options, *user, *arguments))
+    return " ".join((*etcdctl_prefix(facts.member.version), _etcdctl_program(facts), words))
+
+
+def _etcdctl_program(facts: HostFacts) -> str:
+    """Name an etcdctl in etcd's container without the process id, which a restart changes.
+
+    Unlike `crictl exec`, this works with every runtime, and takes the host's paths. Any user can name a process etcd,
+    so only those of root and of the data's owner count.
+    """
+    in_container = re.fullmatch(r"/proc/\d+(/root/.+)", facts.member.etcdctl)
+    if not in_container:
+        return shell_line((facts.member.etcdctl or "etcdctl",))
+    owner = to_int(facts.volume.owner.partition(":")[0])
+    users = f"root,{owner}" if owner else "root"
+    return f"/proc/$(pgrep -xo -u {users} etcd){shell_line((in_container[1],))}"
 
 
 def explain_failed_snapshot(facts: HostFacts, reason: str) -> str:

@@ -14,10 +14,12 @@ from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked,
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.compare import compare
 from orchestrator.core.settings.value import API_SERVER, Settings, host_settings
-from orchestrator.core.text import shell_line
+from orchestrator.core.text import join_names, printable, shell_line
 
 _RENEW_REMEDY = "renew them before the restore"
 _NEW_KUBELET_KUBECONFIG = ("kubeadm", "init", "phase", "kubeconfig", "kubelet")
+CLIENT_CA_FLAGS = ("client-ca-file",)
+SERVICE_ACCOUNT_FLAGS = ("service-account-key-file", "service-account-signing-key-file")
 BAD_CERTIFICATE_REMEDY = "renew the certificate, or copy the file from a backup"
 
 
@@ -112,19 +114,43 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
 
     One API server would then reject credentials that another one accepts.
     """
-    settings = {host.name: host_settings(facts) for host, facts in masters if facts.needs.hashes}
+    hashed = {host.name: facts for host, facts in masters if facts.needs.hashes}
+    settings = {host: host_settings(facts) for host, facts in hashed.items()}
     servers = {host: found for host, found in settings.items() if API_SERVER in found.components}
-    remedy = "find out which files are the cluster's, and copy them to all masters"
-    if groups := _describe_groups(servers, ("client-ca-file",)):
-        what = f"the masters' API servers have different client certificate authorities: {groups}"
-        yield block("client-ca", "", what, remedy, can_override=True)
-    if groups := _describe_groups(servers, ("service-account-key-file", "service-account-signing-key-file")):
-        what = f"the masters' API servers have different service account keys: {groups}"
-        yield block("service-account-keys", "", what, remedy, can_override=True)
+    if len(groups := _group_by_files(servers, CLIENT_CA_FLAGS)) > 1:
+        files = api_server_files(hashed[groups[0][0]], CLIENT_CA_FLAGS)
+        yield _different_files("client-ca", "client certificate authorities", groups, files)
+    if len(groups := _group_by_files(servers, SERVICE_ACCOUNT_FLAGS)) > 1:
+        files = api_server_files(hashed[groups[0][0]], SERVICE_ACCOUNT_FLAGS)
+        yield _different_files("service-account-keys", "service account keys", groups, files)
 
 
-def _describe_groups(servers: Mapping[str, Settings], flags: Sequence[str]) -> str | None:
-    """Describe the groups of hosts whose API servers have the same files for these flags, unless all agree."""
+def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
+    """Return the paths that these flags have in the API server's static pod."""
+    for pod in facts.pods:
+        if pod.component is ControlPlaneComponent.API_SERVER:
+            return [path for flag, path in pod.flags if flag in flags]
+    return []
+
+
+def _different_files(name: str, subject: str, groups: Sequence[Sequence[str]], files: Sequence[str]) -> Finding:
+    """Blame the hosts that differ from a majority, if there is one."""
+    what = f"the masters' API servers have different {subject}: {' | '.join(map(join_names, groups))}"
+    paths = printable(" and ".join(files)) or "the files"
+    largest = max(groups, key=len)
+    others = [host for group in groups if group is not largest for host in group]
+    if len(largest) <= len(others):
+        remedy = f"find the master that has the cluster's, copy {paths} from there, and restart what uses them"
+        return block(name, "", what, remedy, can_override=True)
+    remedy = (
+        f"unless it is the others that were changed, copy {paths} from {largest[0]} to {join_names(others)}, "
+        "and restart the API server and the controller-manager there"
+    )
+    return on_hosts(block(name, "", what, remedy, can_override=True), others)
+
+
+def _group_by_files(servers: Mapping[str, Settings], flags: Sequence[str]) -> list[list[str]]:
+    """Group the hosts whose API servers have the same files for these flags."""
     groups: list[list[str]] = []
     for host, settings in servers.items():
         for group in groups:
@@ -134,9 +160,7 @@ def _describe_groups(servers: Mapping[str, Settings], flags: Sequence[str]) -> s
                 break
         else:
             groups.append([host])
-    if len(groups) < 2:
-        return None
-    return " | ".join(", ".join(group) for group in groups)
+    return groups
 
 
 def _is_other_content(difference: Difference, flags: Sequence[str]) -> bool:

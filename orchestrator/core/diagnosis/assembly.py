@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
+from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.defects import read_defects
 from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_rivals, read_members
 from orchestrator.core.diagnosis.services import read_services
@@ -18,29 +20,35 @@ from orchestrator.core.diagnosis.sources import (
     member_sources,
     named_source,
 )
-from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Data, SourceKind
+from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Source
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
+from orchestrator.core.hosts.replacement import can_sponsor
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.text import format_utc, shell_line
 
 _FRESH_BACKUP_S = 120
 
 
-def assemble_state(clues: Clues) -> ClusterState:
+def assemble_state(clues: Clues, findings: Sequence[Finding] = ()) -> ClusterState:
     roster = clues.roster
     serving = roster.serving
     members = read_members(clues, roster)
+    copies = [replace(copy, way_back=_way_back(copy, clues)) for copy in copy_sources(clues)]
     state = ClusterState(
         members,
         read_services(clues, serving),
-        (*copy_sources(clues), *backup_sources(clues, members)),
+        (*copies, *backup_sources(clues, members)),
         named_source(clues, members),
         clues.open_run,
         find_rivals(clues, roster),
+        defects=tuple(read_defects(findings, clues, members)),
+        blockers=blockers(findings),
+        can_set_up_masters=any(map(can_sponsor, clues.masters.values())),
     )
     if serving:
-        return _without_replay_past_upgrade(_with_live_data(state, clues, serving))
-    return _with_move_back(replace(state, sources=(*member_sources(clues, members), *state.sources)), clues)
+        return _with_live_data(state, clues, serving)
+    return replace(state, sources=(*member_sources(clues, members), *state.sources))
 
 
 def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, HostFacts]) -> ClusterState:
@@ -48,24 +56,20 @@ def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, Hos
     alarms = [view.alarms for view in views if view.alarms is not None]
     age_s = clues.now_s - max(view.kube_system_created_s for view in views)
     loss, sources = find_data_loss(serving, clues, state.sources) or (None, state.sources)
+    all_alarms = frozenset[str]().union(*alarms) if alarms else None
+    data_agrees = _data_agrees(clues) if len(serving) > 1 else True
+    young_s = age_s if 0 < age_s < NEW_CLUSTER_S else 0
+    requires_user = any(view.requires_user for view in views)
     return replace(
         state,
         sources=tuple(sources),
         loss=loss,
-        alarms=frozenset().union(*alarms) if alarms else None,
-        data_agrees=_data_agrees(clues) if len(serving) > 1 else True,
+        alarms=all_alarms,
+        data_agrees=data_agrees,
         has_fresh_backup=any(_is_fresh(backup, views[0], clues) for backup in clues.backups.values()),
-        young_s=age_s if 0 < age_s < NEW_CLUSTER_S else 0,
+        young_s=young_s,
+        auth_blocks_join=requires_user and not clues.is_aided,
     )
-
-
-def _without_replay_past_upgrade(state: ClusterState) -> ClusterState:
-    """Drop the point before a deletion if an upgrade has followed the backup: the point may lie after it."""
-    source = state.named or state.newest_source
-    if not (state.loss and state.loss.at and source and source.precedes_upgrade):
-        return state
-    finding = state.loss.finding.model_copy(update={"remedy": "restore an earlier backup"})
-    return replace(state, loss=replace(state.loss, finding=finding, at=""))
 
 
 def _is_fresh(backup: StoredBackup, live: LiveMember, clues: Clues) -> bool:
@@ -82,23 +86,14 @@ def _data_agrees(clues: Clues) -> Answer:
     return None if clues.comparison else True
 
 
-def _with_move_back(state: ClusterState, clues: Clues) -> ClusterState:
-    """Repair the only member with its moved directory, if that is the newest data.
-
-    A member with peers is never repaired so: on an outdated copy, it would break the promises that it has made to them.
-    """
-    member, *others = state.members
-    source = state.newest_source
-    if others or member.data is not Data.ABSENT or source is None or source.kind is not SourceKind.COPY:
-        return state
-    facts = clues.facts[member.host]
-    directory = source.address.removeprefix(f"{member.host}:")
+def _way_back(copy: Source, clues: Clues) -> Cause | None:
+    host, _, directory = copy.address.partition(":")
+    facts = clues.facts[host]
     if facts.member.config is None or "member" in facts.volume.data_entries:
-        return state
+        return None
     path = facts.member.config.member_path
-    cause = Cause(
-        f"etcd has no data in {path}, but {directory} has this cluster's, of {format_utc(source.written_s)}",
+    return Cause(
+        f"{directory} has this cluster's data, of {format_utc(copy.written_s)}",
         "move it back, unless you have a newer backup elsewhere; then check again",
-        (f"{shell_line(('mkdir', '-p', posixpath.dirname(path)))} && {shell_line(('mv', '-T', directory, path))}",),
+        (shell_line(("mkdir", "-p", posixpath.dirname(path))), shell_line(("mv", "-T", directory, path))),
     )
-    return replace(state, members=(replace(member, data=Data.UNKNOWN, fault=cause),))

@@ -1,41 +1,34 @@
-"""Make the findings of the checks agree with the diagnosis."""
+"""The findings that a diagnosis adds to those of the checks, and the findings that it makes needless to print."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from orchestrator.core.checks.outage import OUTAGE_CHECKS
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.state import ClusterState, Data, ServiceKind
+from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
-from orchestrator.core.diagnosis.wording import instruction
+from orchestrator.core.diagnosis.wording import instruction, told_causes
 from orchestrator.core.model.finding import Finding, warn
 
+_SERVICE_CHECKS = {
+    ServiceKind.DISK: "slow-disk",
+    ServiceKind.API_SERVER: "api-down",
+    ServiceKind.READS: "api-reads",
+    ServiceKind.WRITES: "api-writes",
+    ServiceKind.ENDPOINT: "api-endpoint",
+    ServiceKind.CONTROLLER_MANAGER: "controller-down",
+    ServiceKind.SCHEDULER: "controller-down",
+    ServiceKind.NODE: "node-not-ready",
+}
 
-def with_remedy(findings: Sequence[Finding], diagnosis: Diagnosis) -> tuple[Finding, ...]:
-    """Give the verdict to the most general finding of an outage."""
+
+def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
+    """Yield the verdict as a finding, for a plan that is made during an outage."""
     state = diagnosis.state
-    verdict = diagnosis.verdict
-    first = next((finding for name in OUTAGE_CHECKS for finding in findings if finding.name == name), None)
-    sentences = [diagnosis.summary]
-    if not (verdict.step is Remedy.RESTORE and state.named):  # that is what the operator is doing
-        sentences.append(instruction(state, verdict))
-    remedy = "" if state.open_run else " ".join(sentences)
-    return tuple(
-        finding.model_copy(update={"remedy": finding.remedy or remedy}) if finding is first else finding
-        for finding in _with_empty_machines(findings, state)
-    )
-
-
-def _with_empty_machines(findings: Sequence[Finding], state: ClusterState) -> Iterator[Finding]:
-    """Say that a machine is empty, where the checks suspect a misplaced manifest."""
-    empty = {member.host for member in state.members if member.is_empty}
-    for finding in findings:
-        if finding.host not in empty or finding.name not in ("manifest", "static-pod-missing"):
-            yield finding
-        elif finding.name == "manifest":
-            remedy = "`join` it while the others have a quorum" if len(empty) < len(state.members) else "see `put-back`"
-            yield finding.model_copy(update={"what": "this machine is not set up as a master", "remedy": remedy})
+    if state.open_run:
+        return
+    is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
+    yield warn("diagnosis", "", diagnosis.summary, "" if is_being_followed else instruction(state, diagnosis.verdict))
 
 
 def cause_findings(state: ClusterState) -> Iterator[Finding]:
@@ -44,21 +37,39 @@ def cause_findings(state: ClusterState) -> Iterator[Finding]:
         return
     if state.loss:
         yield state.loss.finding
+    yield from _faults(state)
+
+
+def told_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
+    """Yield the findings that the diagnosis spells out itself."""
+    state = diagnosis.state
+    if state.open_run:
+        return
+    if state.loss:
+        yield state.loss.finding
+    told = told_causes(state, diagnosis.verdict)
+    for finding, cause in _faults(state).items():
+        if any(cause in group.values() for group in told):
+            yield finding
+    yield from (defect.finding for defect in state.defects if defect.cause == diagnosis.verdict.cause)
+
+
+def _faults(state: ClusterState) -> dict[Finding, Cause]:
+    faults = {}
     for member in state.members:
-        if (cause := member.fault) is None or not member.configured or member.data is Data.DIVERGED:
-            continue
-        if member.reaches_peers is False:
-            yield warn("peer-port", member.host, cause.what, cause.remedy)
-        elif member.serves:
-            yield warn("data-detached", member.host, cause.what, "take a backup, and do not restart etcd")
-        else:
-            yield warn("etcd-down", member.host, cause.what, cause.remedy)
+        is_reported = not member.configured or member.data is Data.DIVERGED
+        if member.fault and not is_reported:
+            faults[_member_finding(member, member.fault)] = member.fault
     for service in state.services:
-        if (cause := service.fault) is None:
-            continue
-        if service.kind is ServiceKind.API_SERVER:
-            yield warn("api-down", service.host, cause.what, cause.remedy)
-        elif service.kind is ServiceKind.ENDPOINT:
-            yield warn("api-endpoint", service.host, cause.what, cause.remedy)
-        elif service.kind in (ServiceKind.CONTROLLER_MANAGER, ServiceKind.SCHEDULER):
-            yield warn("controller-down", service.host, cause.what, cause.remedy)
+        if service.fault and service.kind in _SERVICE_CHECKS:
+            finding = warn(_SERVICE_CHECKS[service.kind], service.host, service.fault.what, service.fault.remedy)
+            faults[finding] = service.fault
+    return faults
+
+
+def _member_finding(member: Member, cause: Cause) -> Finding:
+    if member.reaches_peers is False:
+        return warn("peer-port", member.host, cause.what, cause.remedy)
+    if member.serves:
+        return warn("data-detached", member.host, cause.what, "take a backup, and do not restart etcd")
+    return warn("etcd-down", member.host, cause.what, cause.remedy)

@@ -75,7 +75,7 @@ def find_data_loss(
 
 
 def _deletion(what: str, at: str) -> DataLoss:
-    remedy = f"restore an earlier backup with `restore --at {at}`, before etcd purges its WAL"
+    remedy = "restore an earlier backup, before etcd purges its WAL"
     return DataLoss(warn("data-deleted", "", what, remedy), at)
 
 

@@ -154,6 +154,30 @@ class Service:
     fault: Cause | None = None
 
 
+class Weight(Enum):
+    """What a defect proves."""
+
+    HARMFUL = auto()  # it needs a repair, even while everything answers
+    ISOLATING = auto()  # it is the cause if the host's member runs, but does not serve
+    SUSPECT = auto()  # healthy clusters have it too, so it is only evidence
+
+
+@dataclass(frozen=True, slots=True)
+class Defect:
+    """A finding of the checks that can explain a fault."""
+
+    finding: Finding
+    hosts: tuple[str, ...]
+    cause: Cause
+    weight: Weight
+    breaks_etcd: bool
+    breaks_kubernetes: bool
+
+    def bears_on(self, part: Member | Service) -> bool:
+        can_break = self.breaks_etcd if isinstance(part, Member) else self.breaks_kubernetes
+        return can_break and part.host in self.hosts
+
+
 class SourceKind(StrEnum):
     """A `copy` is a data directory that no etcd uses. A `wal` begins with the cluster, and so needs no database."""
 
@@ -174,6 +198,7 @@ class Source:
         wal_until_s: When the WAL that continues it was last written; 0 if there is none.
         precedes_upgrade: Whether an upgrade has begun since this backup, so that it is not rolled forward.
         needs_settings: Whether it is to be restored with `--with-settings`.
+        way_back: For a copy, the repair that moves it to its host's data directory, if that is vacant.
     """
 
     kind: SourceKind
@@ -183,6 +208,7 @@ class Source:
     wal_until_s: float = 0
     precedes_upgrade: bool = False
     needs_settings: bool = False
+    way_back: Cause | None = None
 
     @property
     def newness(self) -> tuple[float, float]:
@@ -216,6 +242,9 @@ class ClusterState:
         data_agrees: Whether the serving members have the same data.
         has_fresh_backup: Whether the serving cluster was backed up a moment ago.
         young_s: The cluster's age, if it is so young that it may have started empty by mistake.
+        blockers: The findings that refuse a restore of all masters.
+        can_set_up_masters: Whether `join` can make a master of an empty machine.
+        auth_blocks_join: Whether etcd's authentication is on, and would refuse the requests of `join`.
     """
 
     members: tuple[Member, ...]
@@ -229,6 +258,10 @@ class ClusterState:
     loss: DataLoss | None = None
     has_fresh_backup: bool = False
     young_s: float = 0
+    defects: tuple[Defect, ...] = ()
+    blockers: tuple[Finding, ...] = ()
+    can_set_up_masters: bool = False
+    auth_blocks_join: bool = False
 
     @property
     def voters(self) -> list[Member]:
@@ -237,6 +270,12 @@ class ClusterState:
     @property
     def serving(self) -> list[Member]:
         return [member for member in self.members if member.serves]
+
+    @property
+    def own_services(self) -> list[Service]:
+        """The services, without those of masters that belong to another cluster."""
+        foreign = {member.host for member in self.members if member.data is Data.FOREIGN}
+        return [service for service in self.services if service.host not in foreign]
 
     @property
     def majority(self) -> int:

@@ -2,7 +2,7 @@
 
 These rules hold for every state:
 
-1. "Fine" needs a yes from every observation.
+1. "Fine" needs a yes from every observation, and no harmful defect.
 2. Replacing data needs evidence that it is damaged, that it is not part of the cluster, or that its machine is lost.
 3. The smallest remedy wins: a repair, then `join`, then a restore.
 4. The newest data of this cluster wins.
@@ -11,11 +11,25 @@ These rules hold for every state:
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Outlook, Service, ServiceKind, Source
+from orchestrator.core.checks.settings import CURED_BY_SETTINGS
+from orchestrator.core.diagnosis.state import (
+    Cause,
+    ClusterState,
+    Data,
+    Defect,
+    Member,
+    Outlook,
+    Service,
+    ServiceKind,
+    Source,
+    SourceKind,
+    Weight,
+)
+from orchestrator.core.model.finding import Finding
 
 
 class Remedy(StrEnum):
@@ -45,34 +59,77 @@ class Question(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Restore:
+    """A restore, as it would have to be asked for.
+
+    Attributes:
+        at: The point to which a backup is rolled forward, if it is.
+        overrides: The checks that object to what the verdict has already weighed.
+        blockers: The findings that would still refuse it.
+    """
+
+    source: Source
+    left_out: tuple[str, ...]
+    at: str | None
+    overrides: tuple[str, ...]
+    blockers: tuple[Finding, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Verdict:
     """The next step.
 
     Attributes:
         hosts: The hosts that the step is about. For a restore, those that it leaves out.
         if_lost: The verdict if the operator answers that the machines are lost.
+        suspects: The defects that may be behind a fault whose cause is not known.
+        replaces: The dead member, outside the inventory, whose place the host takes.
+        disables_auth: Whether etcd's authentication must be turned off first.
+        restore: The restore that is advised.
+        on_request: The restore of the snapshot that the operator has named, although none is advised.
     """
 
     step: Remedy | Question
     hosts: tuple[str, ...] = ()
     cause: Cause | None = None
-    source: Source | None = None
     if_lost: Verdict | None = None
+    suspects: tuple[Defect, ...] = ()
+    replaces: str = ""
+    disables_auth: bool = False
+    restore: Restore | None = None
+    on_request: Restore | None = None
+
+    @property
+    def source(self) -> Source | None:
+        return self.restore.source if self.restore else None
+
+    @property
+    def blockers(self) -> tuple[Finding, ...]:
+        """What refuses the restore that would be the next step."""
+        restore = (self.if_lost or self).restore or self.on_request
+        if restore is None or self.step is Question.WHAT_IS_THE_CAUSE:
+            return ()
+        return restore.blockers
 
 
 def decide(state: ClusterState) -> Verdict:
     if state.open_run:
         return Verdict(Remedy.CONTINUE_RUN)
     if state.rivals:
-        return Verdict(Question.WHICH_CLUSTER)
+        return Verdict(Question.WHICH_CLUSTER, on_request=_requested_restore(state))
     # Every other step may restart a member, which then loses what it serves from deleted files.
     if _detached(state) and not state.has_fresh_backup:
         return Verdict(Remedy.BACK_UP, _detached(state))
     # Expired certificates make sound members look dead, and a restore does not renew them.
-    certificates = [service for service in state.services if service.kind is ServiceKind.CERTIFICATES]
+    certificates = [service for service in state.own_services if service.kind is ServiceKind.CERTIFICATES]
     if renewal := next(_repairs(certificates), None):
         return renewal
     return next(_steps_with_quorum(state) if state.has_quorum else _steps_without_quorum(state))
+
+
+def is_healthy(state: ClusterState) -> bool:
+    """Return whether the cluster is fine, apart from data that was not compared, as that of large clusters never is."""
+    return decide(replace(state, data_agrees=state.data_agrees is not False)).step is Remedy.NONE
 
 
 def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
@@ -81,28 +138,34 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
         yield _restore(state)
     yield from _undo_loss(state)
     kept = [member for member in state.members if not member.needs_new_data]
+    yield from _repair_defects_behind(state, kept)
     yield from _repairs(kept)
     if "NOSPACE" in (state.alarms or ()):
         yield Verdict(Remedy.FREE_SPACE)
     yield from _replace_members(state)
     yield from _resolve_corruption(state)
-    yield from _repairs(state.services)
+    yield from _repair_defects_behind(state, state.own_services)
+    yield from _repairs(state.own_services)
     yield from _ask_about_members(state, kept)
     if lost := _hosts(member for member in state.members if member.is_lost):
         yield Verdict(Question.WHICH_NEW_MACHINE, lost)
-    yield from _unexplained(state.services)
-    yield Verdict(Remedy.NONE if _is_all_confirmed(state) else Question.DOES_THE_REST_WORK)
+    yield from _unexplained(state, state.own_services)
+    yield from _repair_harmful_defects(state)
+    step = Remedy.NONE if _is_all_confirmed(state) else Question.DOES_THE_REST_WORK
+    yield Verdict(step, on_request=_requested_restore(state))
 
 
 def _steps_without_quorum(state: ClusterState) -> Iterator[Verdict]:
     kept = [member for member in state.voters if not member.needs_new_data]
     if len(kept) >= state.majority:
+        yield from _repair_defects_behind(state, kept)
         yield from _repairs(kept)
         yield from _ask_about_members(state, kept)
-        yield Verdict(Question.WHAT_IS_THE_CAUSE, _hosts(kept))
+        yield Verdict(Question.WHAT_IS_THE_CAUSE, _hosts(kept), on_request=_requested_restore(state))
     else:
         # A restore would fail on the same fault, or miss the data that the fault hides.
         yield from _repairs(member for member in kept if member.fault and member.fault.outlook is not Outlook.STOPPED)
+        yield from _move_data_back(state)
         yield _restore(state)
 
 
@@ -114,15 +177,44 @@ def _repairs(parts: Iterable[Member | Service]) -> Iterator[Verdict]:
     return (Verdict(Remedy.REPAIR, (part.host,), part.fault) for part in parts if part.fault and part.fault.has_repair)
 
 
-def _unexplained(parts: Iterable[Member | Service]) -> Iterator[Verdict]:
-    return (Verdict(Question.WHAT_IS_THE_CAUSE, (part.host,), part.fault) for part in parts if part.fault)
+def _repair_harmful_defects(state: ClusterState) -> Iterator[Verdict]:
+    for defect in state.defects:
+        if defect.weight is Weight.HARMFUL:
+            yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
+
+
+def _repair_defects_behind(state: ClusterState, parts: Sequence[Member | Service]) -> Iterator[Verdict]:
+    for defect in state.defects:
+        if any(_is_behind(defect, part) for part in parts):
+            yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
+
+
+def _is_behind(defect: Defect, part: Member | Service) -> bool:
+    """Rank a defect above a restart, which it would spoil, but below a cause that the part itself shows."""
+    if part.fault is None or not defect.bears_on(part):
+        return False
+    if part.fault.outlook is Outlook.REPAIRABLE:
+        return False
+    if defect.weight is Weight.ISOLATING:
+        return isinstance(part, Member) and bool(part.running)
+    return defect.weight is Weight.HARMFUL
+
+
+def _unexplained(state: ClusterState, parts: Iterable[Member | Service]) -> Iterator[Verdict]:
+    on_request = _requested_restore(state)
+    for part in parts:
+        if part.fault:
+            suspects = tuple(defect for defect in state.defects if defect.bears_on(part))
+            yield Verdict(
+                Question.WHAT_IS_THE_CAUSE, (part.host,), part.fault, suspects=suspects, on_request=on_request
+            )
 
 
 def _ask_about_members(state: ClusterState, members: list[Member]) -> Iterator[Verdict]:
     if sum(bool(member.reachable) for member in members) >= state.majority:
-        yield from _unexplained(members)
+        yield from _unexplained(state, members)
     yield from _ask_about_unseen(state)
-    yield from _unexplained(members)
+    yield from _unexplained(state, members)
 
 
 def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
@@ -133,6 +225,8 @@ def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
         members = tuple(replace(member, is_lost=member.is_lost or member.is_silent) for member in state.members)
         yield Verdict(Question.IS_MACHINE_LOST, silent, if_lost=decide(replace(state, members=members)))
     if strangers := _hosts(member for member in unseen if not member.in_inventory):
+        if len(strangers) == 1 and (successor := _successor(state, state.member(strangers[0]))):
+            yield Verdict(Question.WHICH_HOST, (successor,), replaces=strangers[0])
         yield Verdict(Question.WHICH_HOST, strangers)
 
 
@@ -155,14 +249,40 @@ def has_no_agreed_data(state: ClusterState) -> bool:
 def _replace_members(state: ClusterState) -> Iterator[Verdict]:
     """Etcd adds a member only if it hears every voter and has no learner, so other broken ones must leave first."""
     broken = [member for member in state.members if member.needs_new_data]
-    yield from (Verdict(Remedy.REMOVE_MEMBER, (member.host,)) for member in broken if not member.in_inventory)
+    yield from (_remove_stranger(state, member) for member in broken if not member.in_inventory)
     down = [member for member in state.members if member.is_listed and not member.serves]
     if not all(member.needs_new_data for member in down):
         return
     joinable = [member for member in broken if member.reachable]
     if member := min(joinable, key=lambda member: member not in down, default=None):
         yield from (Verdict(Remedy.REMOVE_MEMBER, (other.host,)) for other in down if other is not member)
-        yield Verdict(Remedy.JOIN, (member.host,))
+        # Either would make `join` refuse.
+        yield from _repairs([member])
+        yield from _repair_harmful_defects(state)
+        yield Verdict(Remedy.JOIN, (member.host,), disables_auth=state.auth_blocks_join)
+
+
+def _remove_stranger(state: ClusterState, stranger: Member) -> Verdict:
+    if successor := _successor(state, stranger):
+        return Verdict(Remedy.JOIN, (successor,), replaces=stranger.host, disables_auth=state.auth_blocks_join)
+    return Verdict(Remedy.REMOVE_MEMBER, (stranger.host,))
+
+
+def _successor(state: ClusterState, stranger: Member) -> str | None:
+    """Return an empty machine that can take the place of a member outside the inventory."""
+    if stranger.running or not state.can_set_up_masters:
+        return None
+    return next((member.host for member in state.members if member.is_empty and not member.is_listed), None)
+
+
+def _move_data_back(state: ClusterState) -> Iterator[Verdict]:
+    """Repair only a member without peers so: on an outdated copy, a member would break its promises to them."""
+    member, *peers = state.members
+    if peers or member.data is not Data.ABSENT:
+        return
+    source = state.newest_source
+    if source and source.way_back:
+        yield Verdict(Remedy.REPAIR, (member.host,), source.way_back)
 
 
 def _resolve_corruption(state: ClusterState) -> Iterator[Verdict]:
@@ -178,14 +298,49 @@ def _restore(state: ClusterState) -> Verdict:
     left_out = _hosts(member for member in masters if member.is_lost or not member.configured)
     if len(left_out) == len(masters):
         return Verdict(Question.WHICH_NEW_MACHINE, left_out)
-    source = state.named or state.newest_source
-    return Verdict(Remedy.RESTORE, left_out, source=source) if source else Verdict(Question.WHERE_IS_A_BACKUP)
+    if source := state.named or state.newest_source:
+        return Verdict(Remedy.RESTORE, left_out, restore=_restore_from(source, left_out, state))
+    return Verdict(Question.WHERE_IS_A_BACKUP)
+
+
+def _requested_restore(state: ClusterState) -> Restore | None:
+    return _restore_from(state.named, (), state) if state.named else None
+
+
+def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState) -> Restore:
+    overrides = []
+    if state.loss:
+        overrides.append("other-cluster")
+    if state.has_quorum or state.rivals:
+        overrides.append("quorum-healthy")
+    standing = [finding for finding in state.blockers if finding.name not in overrides]
+    blockers = tuple(finding for finding in standing if _still_blocks(finding, source, left_out))
+    return Restore(source, left_out, _point(source, state), tuple(overrides), blockers)
+
+
+def _still_blocks(finding: Finding, source: Source, left_out: tuple[str, ...]) -> bool:
+    if source.kind is SourceKind.COPY:  # it is first salvaged to a file, which nothing blocks
+        return False
+    if source.needs_settings and finding.name in CURED_BY_SETTINGS:
+        return False
+    if finding.name == "left-out":  # without a host, it only asks for the manual strategy
+        return bool(finding.host)
+    return finding.host not in left_out
+
+
+def _point(source: Source, state: ClusterState) -> str | None:
+    if source.precedes_upgrade:  # any later point may lie after the upgrade
+        return None
+    if state.loss:
+        return state.loss.at or None
+    return "end" if source.wal_until_s else None
 
 
 def _is_all_confirmed(state: ClusterState) -> bool:
-    return (
-        all(member.serves and member.reaches_peers and member.data is Data.SOUND for member in state.members)
-        and all(service.works for service in state.services)
-        and state.alarms == frozenset()
-        and state.data_agrees is True
-    )
+    if state.alarms != frozenset() or not state.data_agrees:
+        return False
+    return all(map(_is_confirmed, state.members)) and all(service.works for service in state.services)
+
+
+def _is_confirmed(member: Member) -> bool:
+    return bool(member.serves and member.reaches_peers) and member.data is Data.SOUND

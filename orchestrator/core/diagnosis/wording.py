@@ -37,8 +37,26 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
     """Return the conclusion, its causes, and what to do."""
     if verdict.step is Remedy.CONTINUE_RUN:
         return (f"Run {state.open_run} is open: continue or undo it first.",)
-    sentences = (conclusion(state, verdict), *_remarks(state), *_causes(state, verdict), instruction(state, verdict))
-    return tuple(filter(None, sentences))
+    return (
+        conclusion(state, verdict),
+        *_remarks(state),
+        *_causes(state, verdict),
+        *(f"Also found there, and perhaps the cause: {suspect.cause.summary}." for suspect in verdict.suspects),
+        instruction(state, verdict),
+        *_conditions(state, verdict),
+    )
+
+
+def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    source = (verdict.if_lost or verdict).source
+    if source and source is not state.named and source.address.endswith(".age"):
+        yield "The backup is encrypted, and needs --identity FILE."
+    if verdict.blockers and verdict.on_request:
+        yield "To restore the named snapshot, resolve the blockers first."
+    elif verdict.blockers:
+        yield "Resolve the blockers first."
+    if verdict.disables_auth:
+        yield "etcd's authentication must be off for that. Enable it again afterwards."
 
 
 def conclusion(state: ClusterState, verdict: Verdict) -> str:
@@ -56,15 +74,20 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
     may_be_corrupt = "CORRUPT" in (state.alarms or ()) and isinstance(verdict.step, Question)
     if may_be_corrupt or verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
         return f"The data is at risk, although {serving}."
-    unseen = [member.host for member in state.members if not (member.is_listed or member.reachable or member.is_lost)]
+    unlisted = [member for member in state.members if not member.is_listed]
+    unseen = [member.host for member in unlisted if not (member.reachable or member.is_lost)]
     if len(unseen) >= count:
         return f"{serving}, but etcd does not list {join_names(unseen)}, which may have other data."
-    return f"No restore is needed: {serving}{', and the control plane is fine' if verdict.step is Remedy.NONE else ''}."
+    if verdict.step is Remedy.NONE:
+        return f"No restore is needed: {serving}, and the control plane is fine."
+    return f"No restore is needed: {serving}."
 
 
 def _conclusion_without_quorum(state: ClusterState, verdict: Verdict) -> str:
     if state.has_quorum is None:
         return "Whether etcd has a quorum is not known."
+    if verdict.cause and any(verdict.cause == source.way_back for source in state.sources):
+        return "etcd has no quorum. No restore is needed."
     kept = [member for member in state.voters if not member.needs_new_data]
     if len(kept) < state.majority:
         return "etcd has no quorum, and too few members can start again."
@@ -77,20 +100,31 @@ def _will_serve(member: Member) -> bool:
     return member.fault.has_repair if member.fault else bool(member.running)
 
 
-def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
-    """Yield the verdict's own cause last, next to its remedy. Only the last has its log quoted, to fit a screen."""
+def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
+    """Return the causes to spell out, each by the hosts that share it. The verdict's own is last, by its remedy."""
     # Among rivals, nothing shows which side is the foreign one.
     members = (member for member in state.members if not (state.rivals and member.data is Data.FOREIGN))
-    parts: tuple[Member | Service, ...] = (*members, *state.services)
-    groups: dict[str, tuple[Cause, list[str]]] = {}
+    parts: tuple[Member | Service, ...] = (*members, *state.own_services)
+    groups: dict[str, dict[str, Cause]] = {}
     for part in parts:
         if part.fault:
-            groups.setdefault(part.fault.summary, (part.fault, []))[1].append(part.host)
-    own = verdict.cause.summary if verdict.cause else ""
-    shown = sorted(groups, key=lambda summary: summary == own)[-_MAX_CAUSES:]
-    for summary in shown:
-        cause, hosts = groups[summary]
-        yield f"On {join_names(list(dict.fromkeys(hosts)))}, {cause.what if summary == shown[-1] else summary}."
+            groups.setdefault(part.fault.summary, {})[part.host] = part.fault
+    if cause := verdict.cause:
+        own = groups.pop(cause.summary, {}) | dict.fromkeys(verdict.hosts, cause)
+        for defect in state.defects:
+            if defect.cause == cause:
+                own |= dict.fromkeys(defect.hosts, cause)
+        if not (state.loss and cause == state.loss.repair):  # the conclusion has said that one
+            groups[cause.summary] = own
+    return list(groups.values())[-_MAX_CAUSES:]
+
+
+def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    """Only the last cause that has a line of a log quotes it, to fit a screen."""
+    told = [(list(group), next(iter(group.values()))) for group in told_causes(state, verdict)]
+    quoted = [cause for _, cause in told if cause.quote][-1:]
+    for hosts, cause in told:
+        yield f"On {join_names(hosts)}, {cause.what if cause in quoted else cause.summary}."
 
 
 def _remarks(state: ClusterState) -> Iterator[str]:
@@ -108,6 +142,8 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
         alike = [part.host for part in state.services if part.fault and part.fault.summary == verdict.cause.summary]
         also = f" Do the same on {join_names(alike[1:])}." if alike[1:] and verdict.step is Remedy.REPAIR else ""
         return _capitalized(f"{verdict.cause.remedy}.{also}")
+    if verdict.replaces:
+        return f"If {verdict.hosts[0]} replaces {verdict.replaces}, `join` removes that member and sets the machine up."
     if isinstance(verdict.step, Question):
         return _question(state, verdict)
     if verdict.source:

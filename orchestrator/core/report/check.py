@@ -10,18 +10,57 @@ from pydantic import Field
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.state import ServiceKind
-from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.diagnosis.findings import told_findings
+from orchestrator.core.diagnosis.state import Evidence, Outlook, ServiceKind
+from orchestrator.core.diagnosis.verdict import Question, Remedy, is_healthy
+from orchestrator.core.diagnosis.wording import told_causes
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.cluster_state import StateEntry, state_json
 from orchestrator.core.report.findings import findings_footer
 from orchestrator.core.report.output import Suggesting
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError
-from orchestrator.frozen import Document
+from orchestrator.frozen import Document, Frozen
 
 _IN_TABLE = ("quorum-healthy", "quorum-lost", "member-down", "client-port", "new-cluster", "split-cluster")
-_OF_CERTIFICATES = ("certificate-expiry", "kubelet-down")
 _IN_ERROR = ("no-answer", "slow-host")
+_ONLY_FOR_A_RESTORE = (
+    *("blind-pods", "cluster-api", "etcd-auth", "etcd-overrides", "image-gc", "learner", "missing-image", "no-bump"),
+    *("old-api-server", "old-host", "old-members", "other-clients", "second-etcd", "selinux", "sudo-log"),
+    "unknown-api-server",
+)
+"""The checks whose warnings say nothing about a cluster that is left running."""
+
+
+def is_restore_in_view(diagnosis: Diagnosis) -> bool:
+    """Return whether the verdict leads to a restore, or the operator has asked about one."""
+    verdict = diagnosis.verdict.if_lost or diagnosis.verdict
+    if verdict.step is Question.WHICH_NEW_MACHINE and not diagnosis.state.has_quorum:
+        return True
+    is_advised = verdict.step in (Remedy.RESTORE, Question.WHERE_IS_A_BACKUP, Question.WHICH_CLUSTER)
+    return is_advised or diagnosis.state.named is not None
+
+
+def blocker_error(diagnosis: Diagnosis) -> RefusedError | None:
+    """Name the blockers, in words that agree with the verdict. The findings describe them."""
+    names = ", ".join(dict.fromkeys(finding.name for finding in diagnosis.state.blockers))
+    if not names:
+        return None
+    if is_restore_in_view(diagnosis):
+        message = f"{names}: a restore is blocked"
+    elif diagnosis.verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK):
+        message = f"{names}: no restore is needed today, but a later one would be blocked"
+    else:
+        message = f"{names}: the cluster is not healthy; follow the verdict first"
+    return RefusedError(message, diagnosis.next_step)
+
+
+def health_error(diagnosis: Diagnosis) -> RefusedError | None:
+    """Return the error of `--require-healthy`."""
+    if is_healthy(diagnosis.state):
+        return None
+    if diagnosis.verdict.step is Question.DOES_THE_REST_WORK:
+        return RefusedError("the cluster is not confirmed to be healthy")
+    return RefusedError("the cluster is not healthy", diagnosis.next_step)
 
 
 @dataclass(frozen=True)
@@ -40,19 +79,34 @@ class CheckResult(Suggesting):
     @property
     def further_findings(self) -> list[Finding]:
         """The findings that the table, the diagnosis and the error do not cover."""
-        return [finding for finding in self.findings if not self._is_covered(finding)]
+        told = set(told_findings(self.diagnosis))
+        return [finding for finding in self.findings if finding not in told and not self._is_needless(finding)]
 
-    def _is_covered(self, finding: Finding) -> bool:
-        if finding.severity is Severity.BLOCK and finding.name in _OF_CERTIFICATES:  # the error names these
-            services = self.diagnosis.state.services
-            expired = {part.host for part in services if part.kind is ServiceKind.CERTIFICATES and part.fault}
-            return isinstance(self.error, RefusedError) and expired.issuperset(finding.hosts or (finding.host,))
-        if finding.severity is Severity.BLOCK:
-            return finding.name in _IN_ERROR and isinstance(self.error, UnreachableError | LoginError)
+    def _is_needless(self, finding: Finding) -> bool:
+        is_blocker = finding.severity is Severity.BLOCK
+        if finding.name in _IN_ERROR:
+            return is_blocker and isinstance(self.error, UnreachableError | LoginError)
+        if is_blocker:
+            is_of_certificates = finding.name in ("certificate-expiry", "kubelet-down")
+            return is_of_certificates and self._is_told(ServiceKind.CERTIFICATES, finding)
         if finding.name in ("kubelet-down", "runtime-down"):
-            is_in_table = any(member.host == finding.host for member in self.diagnosis.state.members)
-            return is_in_table and finding.what.partition(":")[0] in self.diagnosis.text
-        return finding.name in _IN_TABLE or finding.what.partition("; the log says")[0] in self.diagnosis.text
+            return self._is_told(ServiceKind.KUBELET, finding)
+        if finding.name in _ONLY_FOR_A_RESTORE:
+            return not is_restore_in_view(self.diagnosis)
+        return finding.name in _IN_TABLE
+
+    def _is_told(self, kind: ServiceKind, finding: Finding) -> bool:
+        """Return whether the diagnosis says what is wrong with this service on all of the finding's hosts."""
+        state = self.diagnosis.state
+        faults = {service.host: service.fault for service in state.services if service.kind is kind}
+        if kind is ServiceKind.KUBELET:  # where it keeps etcd from starting, the member has its fault
+            for member in state.members:
+                if member.fault and member.fault.outlook is Outlook.STOPPED:
+                    faults[member.host] = member.fault
+        hosts = set()
+        for group in told_causes(state, self.diagnosis.verdict):
+            hosts |= {host for host, cause in group.items() if cause == faults.get(host)}
+        return not state.open_run and hosts.issuperset(finding.hosts or (finding.host,))
 
     @property
     def footer(self) -> str:
@@ -69,7 +123,20 @@ class CheckResult(Suggesting):
             diagnosis=diagnosis.text,
             next=self.render(diagnosis.next_step) if diagnosis.next_step else "",
             choices={condition: self.render(step) for condition, step in diagnosis.choices},
+            healthy=is_healthy(diagnosis.state),
+            evidence=tuple(map(self._evidence_entry, diagnosis.evidence)),
         )
+
+    def _evidence_entry(self, evidence: Evidence) -> EvidenceEntry:
+        undo = self.diagnosis.undo(evidence)
+        return EvidenceEntry(what=evidence.what, undo=self.render(undo) if undo else "")
+
+
+class EvidenceEntry(Frozen):
+    """Something that differs or has changed, with the command that reverts it, if one is known."""
+
+    what: str
+    undo: str
 
 
 class CheckDocument(Document):
@@ -79,6 +146,8 @@ class CheckDocument(Document):
         ok: Whether the findings are free of blockers.
         hosts: The hosts that were checked.
         diagnosis: The verdict in words.
+        healthy: Whether the cluster meets `--require-healthy`.
+        evidence: What may explain a fault whose cause is not proven, most telling first.
     """
 
     kind: Literal["check"] = "check"
@@ -89,3 +158,5 @@ class CheckDocument(Document):
     next: str = Field("", description="The least destructive command that follows from the diagnosis.")
     choices: dict[str, str] = Field(default_factory=dict, description="Further commands, by their condition.")
     state: StateEntry | None = None
+    healthy: bool = False
+    evidence: tuple[EvidenceEntry, ...] = ()

@@ -25,12 +25,19 @@ class ClusterVerdict(StrEnum):
     """The verdict on one cluster.
 
     `bad` means that something is wrong with the cluster or its backup. `failed` means that the command itself failed,
-    so the state of the cluster is unknown.
+    so the state of the cluster is unknown. Only `check` says `unhealthy`, or `unconfirmed` if a test could not run;
+    nothing would block a restore of such a cluster, so its exit code is 0.
     """
 
     GOOD = "good"
+    UNCONFIRMED = "unconfirmed"
+    UNHEALTHY = "unhealthy"
     BAD = "bad"
     FAILED = "failed"
+
+    @property
+    def is_failure(self) -> bool:
+        return self in (ClusterVerdict.BAD, ClusterVerdict.FAILED)
 
 
 class ClusterResult(Frozen):
@@ -129,7 +136,7 @@ def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:
     suite = Xml.Element("testsuite", {"name": name} | {key: str(number) for key, number in numbers.items()})
     for result in results:
         case = Xml.SubElement(suite, "testcase", classname=name, name=result.cluster, time=f"{result.took_s:.1f}")
-        if result.verdict is ClusterVerdict.GOOD:
+        if not result.verdict.is_failure:
             Xml.SubElement(case, "system-out").text = printable(result.what)
         else:
             kind = "failure" if result.verdict is ClusterVerdict.BAD else "error"

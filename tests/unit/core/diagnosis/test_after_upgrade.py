@@ -92,4 +92,4 @@ def test_point_before_a_deletion_may_lie_after_the_upgrade(today, has_point):
     earlier = {"master-1": EarlierData(deleted_at=10**9, keys_before=900)}
     result = diagnose(clues(running(today, quorum=True), earlier=earlier, backups={"a.db": backup(OLD)}))
     assert ("--at" in render_after("check -i i.yml")(result.next_step)) == has_point
-    assert ("--at" in result.state.loss.finding.remedy) == has_point
+    assert ("up to the deletion" in result.text) == has_point

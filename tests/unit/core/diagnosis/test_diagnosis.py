@@ -10,7 +10,7 @@ from orchestrator.core.checks.health import compare_hashes, skipped_comparison_f
 from orchestrator.core.checks.join import check_join
 from orchestrator.core.checks.split import guard_join
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.findings import cause_findings, with_remedy
+from orchestrator.core.diagnosis.findings import cause_findings, verdict_findings
 from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
@@ -31,7 +31,7 @@ def diagnosis(facts, *comparison, cluster=None, **changes):
     findings = (*check_all(found.inventory, None, facts, frozenset()), *comparison)
     result = diagnose(found, findings)
     line = render_after("check -i i.yml")(result.next_step) if result.next_step else ""
-    return result.text, line, (*cause_findings(result.state), *with_remedy(findings, result))
+    return result.text, line, (*cause_findings(result.state), *findings, *verdict_findings(result))
 
 
 def logged(situation, hosts=("master-1", "master-2", "master-3"), component=ControlPlaneComponent.ETCD, **printed):
@@ -106,7 +106,7 @@ def test_full_disk_needs_no_restore():
     assert "No restore is needed" in sentence
     assert "du -xk -d 3 /mnt" in command
     assert findings[0].name == "etcd-down"
-    assert "Free at least" in next(finding.remedy for finding in findings if finding.name == "quorum-lost")
+    assert "Free at least" in next(finding.remedy for finding in findings if finding.name == "diagnosis")
 
 
 def test_api_server_that_rejects_a_flag_is_no_fault_of_etcd():

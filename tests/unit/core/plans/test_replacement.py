@@ -7,7 +7,6 @@ import pytest
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.replacement import check_replacement
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.findings import with_remedy
 from orchestrator.core.hosts.host_facts import Claim, Disk, HostFacts, MachineFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine, Replacement
@@ -20,7 +19,6 @@ from orchestrator.core.plans.undo.replacement import plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.scripts import host_calls
 from orchestrator.distros import KUBEADM
-from orchestrator.distros.common import config_fault
 from orchestrator.distros.kubeadm_facts import read_cluster
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, scripts
 from tests.support.clues import clues
@@ -147,5 +145,3 @@ def test_check_suggests_the_join_of_a_renamed_machine():
     facts = {name: altered(known, resolves={}) for name, known in facts.items()} | {"master-3": HostFacts("master-3")}
     diagnosis = diagnose(clues(facts))
     assert render_after("check -i i.yml")(diagnosis.next_step) == f"orchestrator join -i i.yml master-3 --gone {old}"
-    (finding,) = with_remedy([config_fault(inventory().host("master-3"), "no file runs etcd")], diagnosis)
-    assert finding.remedy.startswith("`join` it")
