@@ -63,6 +63,11 @@ class WalReader:
         self.crc: int | None = None
         self._committed = self._last_state_commit = self._last_index = 0
 
+    @property
+    def newest_index(self) -> int:
+        """The index of the last entry so far, or of a Raft snapshot from the leader that has followed it."""
+        return max(self._last_index, self._committed)
+
     def read(self, segment: memoryview, *, is_last: bool) -> Iterator[RaftEntry]:
         """Yield the entries that this segment commits, in order. The caller must check their indexes for gaps.
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.hosts.api_trial import ApiTrial, Reply
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.hosts.vitals import Endpoint, Vitals
@@ -12,6 +13,7 @@ from tests.support.builders import inventory, masters
 
 NOW_S = 1_800_000_000
 ENDPOINT = Endpoint("https://10.20.0.2:6443", "/etc/kubernetes/admin.conf", True)
+TRIAL = ApiTrial(Reply("nodes", 200), (Reply("secrets", 200),), (Reply("configmaps", 201),), node="Ready")
 
 
 def vitals(facts, **changes):
@@ -19,7 +21,7 @@ def vitals(facts, **changes):
         url: False for known in facts.values() if known.member.live for (url,) in known.member.live.members.values()
     }
     peers |= {known.member.config.peer_url: True for known in facts.values() if known.member.live}
-    working = Vitals(peers, endpoints=(ENDPOINT,), leases=dict.fromkeys(CONTROLLERS, True))
+    working = Vitals(peers, endpoints=(ENDPOINT,), leases=dict.fromkeys(CONTROLLERS, True), api=TRIAL)
     return {
         name: replace(replace(working, is_api_ready=known.member.has_quorum), **changes)
         for name, known in facts.items()

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from orchestrator.app.check.diagnosis import first_clues, investigate
+from orchestrator.app.check.diagnosis import examine_and_compare, first_clues, investigate
 from orchestrator.app.session import checking
-from orchestrator.app.session.health import compare_members, report_full_database
+from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
@@ -53,12 +53,12 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         clues = first_clues(cluster, observation, source.address, scan.versions(source.metadata))
     else:
         clues = first_clues(cluster, observation)
-    serving = clues.roster.serving
-    comparison = await compare_members(cluster, serving, even_if_large=request.compare_data)
-    findings = (*preflight.findings, *comparison, *await report_full_database(cluster, serving))
+    clues = await examine_and_compare(cluster, clues, even_if_large=request.compare_data)
+    findings = (*preflight.findings, *(clues.comparison or ()))
+    findings += await report_full_database(cluster, clues.roster.serving)
     if any(facts.wal_archivers.strip() for facts in clues.facts.values()):
         findings += tuple(check_wal_archives(cluster.inventory, clues.facts))
-    diagnosis = diagnose(await investigate(cluster, replace(clues, comparison=comparison)), findings)
+    diagnosis = diagnose(await investigate(cluster, clues), findings)
     return CheckResult(
         (*cause_findings(diagnosis.state), *sort_findings(findings)),
         (*observation.facts_by_host, *observation.unreachable),

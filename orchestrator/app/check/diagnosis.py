@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.health import compare_members
 from orchestrator.app.sources.catalog import list_scheduled_backups
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.checks import check_all
@@ -22,6 +23,7 @@ from orchestrator.core.diagnosis.defects import MEANINGS
 from orchestrator.core.diagnosis.findings import verdict_findings
 from orchestrator.core.hosts.earlier_data import read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.hosts.vitals import read_vitals
 from orchestrator.core.model.call import Script
@@ -53,26 +55,46 @@ def first_clues(
     )
 
 
-async def investigate(cluster: Cluster, clues: Clues, *, tests_api: bool = True) -> Clues:
-    """Test what works. Then read the logs of what does not, and look for data if that may be needed."""
+async def examine(cluster: Cluster, clues: Clues, *, tests_api: bool = True) -> Clues:
+    """Test what works, and read the logs of the members that do not serve."""
     if clues.open_run:  # a run stops services on purpose
         return clues
     vitals, symptoms, earlier = await asyncio.gather(
-        _ask(cluster, inquiry.vitals_queries(clues, tests_api=tests_api), read_vitals),
-        _ask(cluster, inquiry.member_queries(clues), read_symptoms),
-        _ask(cluster, inquiry.earlier_data_queries(clues), read_earlier_data),
+        ask(cluster, inquiry.vitals_queries(clues, tests_api=tests_api), read_vitals),
+        ask(cluster, inquiry.member_queries(clues), read_symptoms),
+        ask(cluster, inquiry.earlier_data_queries(clues), read_earlier_data),
     )
-    clues = replace(clues.with_vitals(vitals), symptoms=symptoms, earlier=earlier)
+    return replace(clues.with_vitals(vitals), symptoms=symptoms, earlier=earlier)
+
+
+async def examine_and_compare(cluster: Cluster, clues: Clues, *, even_if_large: bool) -> Clues:
+    comparing = compare_members(cluster, clues.roster.serving, even_if_large=even_if_large)
+    if even_if_large:  # hashing a large database pauses its member, which would then look broken
+        examined = await examine(cluster, clues)
+        comparison = await comparing
+    else:
+        examined, comparison = await asyncio.gather(examine(cluster, clues), comparing)
+    return replace(examined, comparison=comparison)
+
+
+async def investigate(cluster: Cluster, clues: Clues, *, reads_files: bool = True) -> Clues:
+    """Follow up on ``examine``: read the files and logs of what does not work, and look for data if it is needed."""
+    if clues.open_run:
+        return clues
+    if reads_files:
+        for host in inquiry.members_to_read(clues, assemble_state(clues)):
+            clues = await _with_files_read(cluster, clues, host)
     state = assemble_state(clues)
-    symptoms |= await _ask(cluster, inquiry.service_queries(clues, state), read_symptoms)
-    backups = await _find_backups(cluster) if inquiry.may_need_backup(clues, state) else {}
+    symptoms = {**clues.symptoms, **await ask(cluster, inquiry.service_queries(clues, state), read_symptoms)}
+    backups = await find_backups(cluster) if inquiry.may_need_backup(clues, state) else {}
     return replace(clues, symptoms=symptoms, backups=backups)
 
 
 async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
-    clues = await investigate(cluster, first_clues(cluster, observation))
+    clues = await examine(cluster, first_clues(cluster, observation))
+    clues = await investigate(cluster, clues)
     # What would block a restore depends on options that only `check` and `plan` have.
     findings = check_all(cluster.inventory, None, clues.facts, frozenset())
     return diagnose(clues, [finding for finding in findings if finding.name in MEANINGS])
@@ -82,12 +104,25 @@ async def add_remedy(
     cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str, versions: Versions
 ) -> tuple[Finding, ...]:
     """Add to a plan's findings about an outage what `check` would say."""
-    # An API server without its etcd takes seconds to say so, which would lengthen the outage.
-    clues = await investigate(cluster, first_clues(cluster, observation, snapshot, versions), tests_api=False)
+    # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
+    clues = await examine(cluster, first_clues(cluster, observation, snapshot, versions), tests_api=False)
+    clues = await investigate(cluster, clues, reads_files=False)
     return (*findings, *verdict_findings(diagnose(clues, findings)))
 
 
-async def _ask(
+async def _with_files_read(cluster: Cluster, clues: Clues, host: str) -> Clues:
+    from orchestrator.app.check.member_files import read_member_files  # a healthy cluster needs no reader of WALs
+
+    key = (host, ControlPlaneComponent.ETCD)
+    symptoms = clues.symptoms[key]
+    etcd = clues.facts[host].member.config
+    if etcd is None or symptoms.wal is None:
+        return clues
+    reading = await read_member_files(cluster, host, etcd, symptoms.wal)
+    return replace(clues, symptoms={**clues.symptoms, key: replace(symptoms, reading=reading)})
+
+
+async def ask(
     cluster: Cluster, queries: Mapping[_Key, Script], read: Callable[[Mapping[str, str]], _Answer]
 ) -> dict[_Key, _Answer]:
     """Run each query on the host that its key starts with. What a failed one would have shown stays unknown."""
@@ -102,7 +137,7 @@ async def _ask(
     return answers
 
 
-async def _find_backups(cluster: Cluster) -> dict[str, StoredBackup]:
+async def find_backups(cluster: Cluster) -> dict[str, StoredBackup]:
     """Return the cluster's good backups on the masters and in the working directory, by their address."""
     found: dict[str, StoredBackup] = {}
     try:

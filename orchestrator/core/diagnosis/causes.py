@@ -6,16 +6,18 @@ What the host shows outranks a log. A log outranks circumstances that need not b
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 
+from orchestrator.core.diagnosis.data_faults import find_damage, find_obvious_damage
 from orchestrator.core.diagnosis.host_faults import (
-    damaged_database,
     full_disk,
     lost_address,
     missing_file,
     not_started,
     oom_kill,
     read_only,
+    slow_disk,
 )
 from orchestrator.core.diagnosis.hypotheses import explain_message
 from orchestrator.core.diagnosis.state import Cause, Outlook
@@ -35,19 +37,19 @@ _SLOW_DISK = re.compile(r"slow fdatasync|sync duration of|slow disk")
 def find_etcd_cause(host: Host, facts: HostFacts, symptoms: Symptoms, earlier: EarlierData) -> Cause:
     """Return why a member does not run."""
     subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
-    certain = _missing_data(subject, earlier) or _unusable_storage(subject) or lost_address(subject)
+    certain = _missing_data(subject, earlier) or _first(subject, _unusable_storage, lost_address, find_damage)
     return replace(certain, quote=subject.log.fatal) if certain else _why_down(subject)
 
 
 def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause:
     """Return why a member that runs and has enough peers does not serve."""
     subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
-    if cause := lost_address(subject) or full_disk(subject) or _slow_disk(subject) or _from_complaints(subject):
+    if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_complaints):
         return cause
     summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"
-    remedy = "nothing shows that its data is damaged: look at the host's load, disk and firewall, or restart etcd"
+    remedy = "nothing shows that its data is damaged, and the cause is not known"
     quote = facts.member.refusal or "".join(subject.log.complaints[:1])
-    return Cause(summary, remedy, ("top -b -n 1 | head -n 20",), Outlook.UNKNOWN, quote)
+    return Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN, quote)
 
 
 def find_cause(
@@ -57,14 +59,19 @@ def find_cause(
     subject = Subject(component, host, facts, symptoms)
     if not response:
         return _why_down(subject)
-    unready = subject.restart(f'{component} runs, but is not ready: "{response}"', "wait a minute, or restart it")
-    return _from_complaints(subject) or replace(unready, outlook=Outlook.UNKNOWN)
+    summary = f'{component} runs, but is not ready: "{response}"'
+    remedy = "the cause is not known; a start can take a minute"
+    return _from_complaints(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
 def find_stopped_kubelet(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause | None:
     """Return why nothing would restart the pods of a host, even if they still run."""
     component = next(pod.component for pod in facts.pods if pod.component)
     return not_started(Subject(component, host, facts, symptoms))
+
+
+def _first(subject: Subject, *tests: Callable[[Subject], Cause | None]) -> Cause | None:
+    return next(filter(None, (test(subject) for test in tests)), None)
 
 
 def _why_down(subject: Subject) -> Cause:
@@ -79,7 +86,7 @@ def _why_down(subject: Subject) -> Cause:
     if fatal:
         remedy = f"no remedy is known; review the last change of {subject.settings}"
         return Cause(f"{subject.component} exits", remedy, (subject.show_settings,), Outlook.UNKNOWN, fatal)
-    return oom_kill(subject) or not_started(subject) or _from_complaints(subject) or _without_error(subject)
+    return _first(subject, oom_kill, not_started, _from_complaints) or _without_error(subject)
 
 
 def _missing_data(subject: Subject, earlier: EarlierData) -> Cause | None:
@@ -97,7 +104,7 @@ def _missing_data(subject: Subject, earlier: EarlierData) -> Cause | None:
 def _unusable_storage(subject: Subject) -> Cause | None:
     if subject.symptoms.read_only:  # nothing could replace the data there either
         return read_only(subject)
-    return damaged_database(subject) if subject.symptoms.is_headless else None
+    return find_obvious_damage(subject)
 
 
 def _complaint(subject: Subject, pattern: re.Pattern[str]) -> str:
@@ -107,8 +114,7 @@ def _complaint(subject: Subject, pattern: re.Pattern[str]) -> str:
 def _slow_disk(subject: Subject) -> Cause | None:
     if not (message := _complaint(subject, _SLOW_DISK)):
         return None
-    remedy = "stop what else uses that disk, or give etcd a faster one"
-    return Cause(f"the disk under {subject.directory} is too slow for etcd", remedy, ("vmstat 1 5",), quote=message)
+    return replace(slow_disk(subject), quote=message)
 
 
 def _from_complaints(subject: Subject) -> Cause | None:
@@ -117,14 +123,16 @@ def _from_complaints(subject: Subject) -> Cause | None:
     return cause if cause and cause.remedy else None
 
 
+def _kubelet_refusals(subject: Subject, pod: str) -> list[str]:
+    errors = [line for line in subject.symptoms.kubelet_log.complaints if "Error syncing pod" in line]
+    own = [line for line in errors if f"/{pod}-" in line]
+    return [line for line in own if "CrashLoopBackOff" not in line]
+
+
 def _without_error(subject: Subject) -> Cause:
     name = subject.component
     pod = pod_of(subject.facts, name)
-    refusals = [
-        line
-        for line in subject.symptoms.kubelet_log.complaints
-        if pod and f"/{pod.name}-" in line and "Error syncing pod" in line and "CrashLoopBackOff" not in line
-    ]
+    refusals = _kubelet_refusals(subject, pod.name) if pod else []
     if refusals and not subject.log.last:
         remedy = f"correct what kubelet names, in {subject.settings} or on the host"
         return Cause(f"kubelet cannot start {name}", remedy, (subject.show_settings,), quote=refusals[0])
@@ -135,7 +143,7 @@ def _without_error(subject: Subject) -> Cause:
         remedy = f"find out what stops it: look at {suspects}"
         return Cause(f"{name} was told to stop, and has not failed", remedy, (subject.show_journal,), Outlook.UNKNOWN)
     quote = next(iter((*subject.log.complaints, subject.log.last)))
-    state = "does not renew its lease" if name in CONTROLLERS else "is down"
+    state = "does not work" if name in CONTROLLERS else "is down"
     summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
     remedy = f"the cause is not known: a start can take a minute; if it lasts, read the journal of {subject.unit}"
     return _slow_disk(subject) or Cause(summary, remedy, (subject.show_journal,), Outlook.UNKNOWN, quote)

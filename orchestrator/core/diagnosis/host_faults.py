@@ -16,9 +16,13 @@ _COMM_CHARS = 15
 """The kernel cuts the name of a process to this length."""
 
 
-def damaged_database(subject: Subject) -> Cause:
-    assert subject.facts.member.config is not None
-    return Cause(f"etcd's database {subject.facts.member.config.member_path}/snap/db is damaged", outlook=Outlook.LOST)
+def slow_disk(subject: Subject, sync_s: float = 0) -> Cause:
+    etcd = subject.facts.member.config
+    directory = etcd.wal_dir if etcd and etcd.wal_dir else subject.directory
+    summary = f"the disk under {directory} is too slow for etcd"
+    if sync_s:
+        summary += f": each fdatasync takes {sync_s:.1f} s"
+    return Cause(summary, "stop what else uses that disk, or give etcd a faster one", ("vmstat 1 5",))
 
 
 def read_only(subject: Subject) -> Cause:

@@ -10,9 +10,9 @@ import re
 from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates
+from orchestrator.core.diagnosis.data_faults import judge_blamed_data
 from orchestrator.core.diagnosis.host_faults import (
     address_cause,
-    damaged_database,
     file_remedy,
     full_disk,
     out_of_memory,
@@ -28,8 +28,12 @@ from orchestrator.core.text import shell_line
 
 
 def explain_message(subject: Subject, message: str) -> Cause | None:
-    """Explain a message. The host's faults come first, because etcd reports them as a failure to open its data."""
-    readers = (_host_fault, _data_fault, _file_fault, _connection_fault, _settings_fault)
+    """Explain a message.
+
+    A rejected flag comes first, because its name can contain any word. The host's faults come next, because etcd
+    reports them as a failure to open its data.
+    """
+    readers = (_flag_fault, _host_fault, _data_fault, _file_fault, _connection_fault, _settings_fault)
     cause = next(filter(None, (read(subject, message) for read in readers)), None)
     return cause and replace(cause, quote=message)
 
@@ -42,6 +46,19 @@ def _refuted(subject: Subject, past: str, otherwise: str) -> Cause:
 
 def _says(message: str, pattern: str) -> bool:
     return re.search(pattern, message, re.IGNORECASE) is not None
+
+
+_REJECTED_FLAG = (
+    'unknown (shorthand )?flag|flag provided but|flag needs an|invalid (argument|(boolean )?value) "|'
+    "verify(ing)? flags|feature gate|conflicting environment"
+)
+
+
+def _flag_fault(subject: Subject, message: str) -> Cause | None:
+    if not _says(message, _REJECTED_FLAG):
+        return None
+    remedy = f"correct them in {subject.settings}"
+    return subject.repair(f"{subject.component} rejects its flags", remedy, subject.show_settings)
 
 
 def _host_fault(subject: Subject, message: str) -> Cause | None:
@@ -84,18 +101,15 @@ def _occupied(subject: Subject, message: str) -> Cause:
     )
 
 
-_REJECTED_DATA = (
+_REJECTED_BY_PEERS = (
     ("permanently removed", "the member was removed from the cluster"),
     ("already been bootstrapped|tocommit.*out of range", "the member has lost data that its peers know it had"),
     ("data inconsistency|corruption check", "the member's data differs from that of its peers"),
-    (
-        r"recover v3 backend|database snapshot file|snapshot file doesn't exist|does not match with snapshot|"
-        r"of the backend is missing|older than snapshot|\bsnap: ",
-        "etcd's database or snapshot file in {member} does not match its WAL",
-    ),
-    (r"\bwal(pb)?: |(read|open|repair) wal|crc mismatch|state\.commit.*out of range", "etcd's WAL is damaged"),
 )
-_DAMAGED_DATABASE = (
+_BLAMED_FILES = (
+    r"recover v3 backend|database snapshot file|snapshot file doesn't exist|does not match with snapshot|"
+    r"of the backend is missing|older than snapshot|\bsnap: |"
+    r"\bwal(pb)?: |(read|open|repair) wal|crc mismatch|state\.commit.*out of range|"
     r"invalid database|checksum error|open (database|backend)|freepages|invalid (freelist )?page|page \d+|"
     r"page expected|file size too small|fatal error: fault|unmarshal mvccpb|restore mvcc|keyIndex|revision pair|bbolt"
 )
@@ -105,9 +119,10 @@ def _data_fault(subject: Subject, message: str) -> Cause | None:
     etcd = subject.facts.member.config
     if etcd is None or not subject.is_etcd:
         return None
-    if summary := next((summary for pattern, summary in _REJECTED_DATA if _says(message, pattern)), ""):
-        return Cause(summary.format(member=etcd.member_path), outlook=Outlook.REJECTED)
-    return damaged_database(subject) if _says(message, _DAMAGED_DATABASE) else None
+    for pattern, summary in _REJECTED_BY_PEERS:
+        if _says(message, pattern):
+            return Cause(summary, outlook=Outlook.REJECTED)
+    return judge_blamed_data(subject) if _says(message, _BLAMED_FILES) else None
 
 
 def _file_fault(subject: Subject, message: str) -> Cause | None:
@@ -169,12 +184,6 @@ def _settings_fault(subject: Subject, message: str) -> Cause | None:
             "downgrade|storage schema|v2store content|incompatible with current",
             f"this version of {name} cannot run on the data",
             f"go back to the version that ran before, in {settings}",
-        ),
-        (
-            'unknown (shorthand )?flag|flag provided but|flag needs an|invalid (argument|(boolean )?value) "|'
-            "verify(ing)? flags|feature gate|conflicting environment",
-            f"{name} rejects its flags",
-            f"correct them in {settings}",
         ),
         (
             r"encryption|transformer|\.providers\[",

@@ -6,7 +6,7 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.services import COMPONENTS
-from orchestrator.core.diagnosis.state import ClusterState, Data
+from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
 from orchestrator.core.hosts.earlier_data import earlier_data_query
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -20,23 +20,23 @@ ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 def vitals_queries(clues: Clues, *, tests_api: bool) -> dict[str, Script]:
     roster = clues.roster
     is_degraded = 0 < len(roster.serving) < len(roster.keys)
-    return {
-        host.name: vitals_query(
-            host, facts, peers_of(host.name, clues, roster), finds_etcdctl=is_degraded, tests_api=tests_api
-        )
-        for host in clues.inventory.hosts_to_stop
-        if (facts := clues.facts.get(host.name)) and (tests_api or listens(clues, host.name))
-    }
+    queries = {}
+    for host in clues.inventory.hosts_to_stop:
+        facts = clues.facts.get(host.name)
+        if facts and (tests_api or listens(clues, host.name)):
+            peers = peers_of(host.name, clues, roster)
+            queries[host.name] = vitals_query(host, facts, peers, finds_etcdctl=is_degraded, tests_api=tests_api)
+    return queries
 
 
 def member_queries(clues: Clues) -> ComponentQueries:
     usual = next((facts.member.config for facts in clues.masters.values() if facts.member.config), None)
     etcd = ControlPlaneComponent.ETCD
-    return {
-        (name, etcd): symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config or usual)
-        for name, facts in clues.masters.items()
-        if usual and not facts.member.has_quorum
-    }
+    queries: ComponentQueries = {}
+    for name, facts in clues.masters.items():
+        if usual and not facts.member.has_quorum:
+            queries[name, etcd] = symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config or usual)
+    return queries
 
 
 def earlier_data_queries(clues: Clues) -> dict[str, Script]:
@@ -60,6 +60,20 @@ def service_queries(clues: Clues, state: ClusterState) -> ComponentQueries:
         (name, component): symptoms_query(clues.inventory.host(name), clues.facts[name], component)
         for name, component in down
     }
+
+
+def members_to_read(clues: Clues, state: ClusterState) -> list[str]:
+    """Return the hosts whose files may explain what nothing else does. Reading them takes a download."""
+    hosts = []
+    for member in state.members:
+        symptoms = clues.etcd_symptoms(member.host)
+        if symptoms is None or not symptoms.has_database:
+            continue
+        is_unexplained = member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
+        is_suspect = symptoms.may_have_new_wal or not member.running
+        if is_unexplained and is_suspect:
+            hosts.append(member.host)
+    return hosts
 
 
 def may_need_backup(clues: Clues, state: ClusterState) -> bool:

@@ -3,26 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates, renewal_commands
+from orchestrator.core.diagnosis.api_work import find_unreadable, judge_reads, judge_writes
 from orchestrator.core.diagnosis.causes import find_cause, find_stopped_kubelet
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.host_faults import slow_disk
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.api_calls import is_node_ready
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.hosts.symptoms import Symptoms, is_set_up, pod_of
-from orchestrator.core.hosts.vitals import Vitals
+from orchestrator.core.hosts.vitals import Endpoint, Vitals
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.text import shell_line
 
 COMPONENTS = {
     ServiceKind.KUBELET: ControlPlaneComponent.API_SERVER,  # the symptoms of any component include kubelet's log
     ServiceKind.API_SERVER: ControlPlaneComponent.API_SERVER,
+    ServiceKind.READS: ControlPlaneComponent.API_SERVER,
+    ServiceKind.WRITES: ControlPlaneComponent.API_SERVER,
     ServiceKind.CONTROLLER_MANAGER: ControlPlaneComponent.CONTROLLER_MANAGER,
     ServiceKind.SCHEDULER: ControlPlaneComponent.SCHEDULER,
+    ServiceKind.NODE: ControlPlaneComponent.API_SERVER,
 }
 _MANIFEST_CHECKS = ("static-pod-ignored", "static-pod-missing")
+_SLOW_SYNC_S = 0.5
+"""Half of etcd's default election timeout."""
 
 
 def read_services(clues: Clues, serving: Mapping[str, HostFacts]) -> tuple[Service, ...]:
@@ -30,85 +41,172 @@ def read_services(clues: Clues, serving: Mapping[str, HostFacts]) -> tuple[Servi
     services: list[Service] = []
     for host in clues.inventory.hosts_to_stop:
         if host.name in clues.facts:
-            has_etcd = host.name in serving if host.role is Role.MASTER else bool(serving)
-            services += _services_on(host, clues, serving, has_etcd=has_etcd)
+            services += _HostServices(host, clues, serving).read()
         elif host.role is Role.API:
             services.append(Service(ServiceKind.API_SERVER, host.name, None))
     return tuple(sorted(services, key=lambda service: list(ServiceKind).index(service.kind)))
 
 
-def _services_on(host: Host, clues: Clues, serving: Mapping[str, HostFacts], *, has_etcd: bool) -> Iterator[Service]:
-    facts = clues.facts[host.name]
-    vitals = clues.vitals.get(host.name, Vitals())
-    certificates = _certificates(host, facts, vitals)
-    yield certificates
-    if any(pod.component for pod in facts.pods):
-        symptoms = clues.symptoms.get((host.name, COMPONENTS[ServiceKind.KUBELET]), Symptoms())
-        stopped = find_stopped_kubelet(host, facts, symptoms)
-        has_all_it_needs = has_etcd and certificates.works is not False
-        yield Service(ServiceKind.KUBELET, host.name, stopped is None, stopped if has_all_it_needs else None)
-    if not _is_expected(ControlPlaneComponent.API_SERVER, host, facts):
-        return
-    yield _component(ServiceKind.API_SERVER, host, clues, vitals.is_api_ready, has_all_it_needs=has_etcd)
-    endpoint = _endpoint(host, vitals)
-    yield endpoint
-    has_api = has_etcd and bool(vitals.is_api_ready) and endpoint.works is not False
-    for kind in (ServiceKind.CONTROLLER_MANAGER, ServiceKind.SCHEDULER):
-        leases = [clues.vitals[name].leases.get(COMPONENTS[kind]) for name in serving if name in clues.vitals]
-        # A lease is judged by each master's clock, and one of those may be ahead.
-        is_held = max((lease for lease in leases if lease is not None), default=None)
-        pod = pod_of(facts, COMPONENTS[kind])
+def _needing(service: Service, *needs: Answer) -> Service:
+    """Drop the fault of a service that only waits for something else."""
+    return replace(service, fault=None) if False in needs else service
+
+
+class _HostServices:
+    """The services of one host that has reported its facts."""
+
+    def __init__(self, host: Host, clues: Clues, serving: Mapping[str, HostFacts]) -> None:
+        self.host = host
+        self.clues = clues
+        self.serving = serving
+        self.facts = clues.facts[host.name]
+        self.vitals = clues.vitals.get(host.name, Vitals())
+        self.trials = [vitals.api for vitals in clues.vitals.values()]
+
+    def read(self) -> Iterator[Service]:
+        has_etcd = self.host.name in self.serving if self.host.role is Role.MASTER else bool(self.serving)
+        certificates = self._certificates()
+        yield certificates
+        if self._has_kubelet():
+            yield _needing(self._kubelet(), has_etcd, certificates.works)
+        is_disk_slow = self.vitals.sync_s >= _SLOW_SYNC_S
+        if is_disk_slow:
+            cause = slow_disk(self._subject(ControlPlaneComponent.ETCD), self.vitals.sync_s)
+            yield Service(ServiceKind.DISK, self.host.name, False, cause)
+        if self._is_expected(ControlPlaneComponent.API_SERVER):
+            yield from (_needing(service, has_etcd, not is_disk_slow) for service in self._control_plane())
+
+    def _control_plane(self) -> Iterator[Service]:
+        yield self._api_server()
+        is_ready = bool(self.vitals.is_api_ready)
+        reads = judge_reads(self._subject(ControlPlaneComponent.API_SERVER), self.vitals.api, self.trials)
+        yield _needing(reads, self.vitals.is_api_ready)
+        writes = self._writes()
+        yield _needing(writes, is_ready, reads.works)
+        endpoint = self._endpoint()
+        yield _needing(endpoint, is_ready)
+        for client in self._clients():
+            yield _needing(client, is_ready, writes.works, endpoint.works)
+
+    def _clients(self) -> Iterator[Service]:
+        for kind in (ServiceKind.CONTROLLER_MANAGER, ServiceKind.SCHEDULER):
+            if self._is_expected(COMPONENTS[kind]):
+                yield self._component(kind, self._controller_works(COMPONENTS[kind]))
+        if self._has_kubelet():
+            yield _needing(self._node(), self._kubelet().works)
+        elif self.vitals.api.node:
+            yield self._node()
+
+    def _subject(self, component: ControlPlaneComponent) -> Subject:
+        symptoms = self.clues.symptoms.get((self.host.name, component), Symptoms())
+        return Subject(component, self.host, self.facts, symptoms)
+
+    def _has_kubelet(self) -> bool:
+        return any(pod.component for pod in self.facts.pods)
+
+    def _is_expected(self, component: ControlPlaneComponent) -> bool:
+        is_missing = any(fault.name == "static-pod-missing" for fault in self.facts.faults)
+        is_installed = component is ControlPlaneComponent.API_SERVER and self.facts.api.is_installed
+        return is_missing or is_installed or is_set_up(self.host, self.facts, component)
+
+    def _certificates(self) -> Service:
+        expired = expired_certificates(self.facts, *self.vitals.login_certificates)
+        if not expired:
+            is_unread = "openssl" in self.facts.machine.missing_tools
+            return Service(ServiceKind.CERTIFICATES, self.host.name, None if is_unread else True)
+        commands = renewal_commands(self.host, self.facts, expired)
+        more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
+        tool = "" if commands else " with the tool that issued them"
+        remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
+        if commands and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which expires in turn
+            remedy = (
+                "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
+            )
+        cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, commands)
+        return Service(ServiceKind.CERTIFICATES, self.host.name, False, cause)
+
+    def _kubelet(self) -> Service:
+        stopped = find_stopped_kubelet(self.host, self.facts, self._subject(COMPONENTS[ServiceKind.KUBELET]).symptoms)
+        return Service(ServiceKind.KUBELET, self.host.name, stopped is None, stopped)
+
+    def _api_server(self) -> Service:
+        # It does not become ready before it has read the objects that it needs itself.
+        if self.vitals.is_api_ready is False and (unreadable := find_unreadable(self.vitals.api)):
+            return Service(ServiceKind.API_SERVER, self.host.name, False, unreadable)
+        return self._component(ServiceKind.API_SERVER, self.vitals.is_api_ready, self.vitals.api_response)
+
+    def _writes(self) -> Service:
+        if not self.vitals.api.reads:  # the login has failed
+            return Service(ServiceKind.WRITES, self.host.name, None)
+        is_lease_held = self._is_lease_held(ControlPlaneComponent.CONTROLLER_MANAGER)
+        return judge_writes(self.host.name, self.vitals.api, is_lease_held)
+
+    def _is_lease_held(self, controller: ControlPlaneComponent) -> Answer:
+        pod = pod_of(self.facts, controller)
         if pod and ("leader-elect", "false") in pod.flags:
-            is_held = None
-        if _is_expected(COMPONENTS[kind], host, facts):
-            yield _component(kind, host, clues, is_held, has_all_it_needs=has_api)
+            return None
+        leases = [vitals.leases.get(controller) for name, vitals in self.clues.vitals.items() if name in self.serving]
+        # A lease is judged by each master's clock, and one of those may be ahead.
+        return max((lease for lease in leases if lease is not None), default=None)
 
+    def _controller_works(self, controller: ControlPlaneComponent) -> Answer:
+        """Another master may hold the lease, so this host must also run the controller."""
+        are_names_known = ControlPlaneComponent.API_SERVER in self.vitals.processes
+        if are_names_known and controller not in self.vitals.processes:
+            return False
+        return self._is_lease_held(controller)
 
-def _is_expected(component: ControlPlaneComponent, host: Host, facts: HostFacts) -> bool:
-    is_missing = any(fault.name == "static-pod-missing" for fault in facts.faults)
-    is_installed = component is ControlPlaneComponent.API_SERVER and facts.api.is_installed
-    return is_missing or is_installed or is_set_up(host, facts, component)
+    def _component(self, kind: ServiceKind, works: Answer, response: str = "") -> Service:
+        if works is not False:
+            return Service(kind, self.host.name, works)
+        component = COMPONENTS[kind]
+        if not is_set_up(self.host, self.facts, component):
+            cause = self._missing_manifest(component)
+        elif symptoms := self.clues.symptoms.get((self.host.name, component)):
+            cause = find_cause(component, self.host, self.facts, symptoms, response)
+        else:
+            summary = f"{component} does not work, and its log was not read"
+            cause = Cause(summary, "check again", outlook=Outlook.UNKNOWN)
+        return Service(kind, self.host.name, False, cause)
 
+    def _missing_manifest(self, component: ControlPlaneComponent) -> Cause:
+        summary = f"no {component} runs"
+        faults = [fault for fault in self.facts.faults if fault.name in _MANIFEST_CHECKS]
+        if faults:
+            summary += f": {min(faults, key=lambda fault: _MANIFEST_CHECKS.index(fault.name)).what}"
+        command = shell_line(("ls", "-la", self.host.paths.manifests))
+        return Cause(summary, "correct its manifest, or put it back", (command,))
 
-def _certificates(host: Host, facts: HostFacts, vitals: Vitals) -> Service:
-    expired = expired_certificates(facts, *vitals.login_certificates)
-    if not expired:
-        return Service(ServiceKind.CERTIFICATES, host.name, None if "openssl" in facts.machine.missing_tools else True)
-    commands = renewal_commands(host, facts, expired)
-    more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
-    tool = "" if commands else " with the tool that issued them"
-    remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
-    if commands and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which would expire in turn
-        remedy = "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
-    cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, commands)
-    return Service(ServiceKind.CERTIFICATES, host.name, False, cause)
+    def _endpoint(self) -> Service:
+        dead = next(filter(self._is_dead, self.vitals.endpoints), None)
+        if dead is None:
+            return Service(ServiceKind.ENDPOINT, self.host.name, True if self.vitals.endpoints else None)
+        cause = Cause(
+            f"the API server works, but {dead.url}, the address in {dead.kubeconfig}, does not",
+            "repair what provides that address: the load balancer, kube-vip, keepalived or DNS",
+            (shell_line(("curl", "-ksSm5", f"{dead.url}/version")),),
+            Outlook.UNKNOWN,
+        )
+        return Service(ServiceKind.ENDPOINT, self.host.name, False, cause)
 
+    def _is_dead(self, endpoint: Endpoint) -> bool:
+        """Behind a load balancer without hairpin, a call hangs if it is sent back to the caller."""
+        name = url_host(endpoint.url)
+        if name == "localhost" or is_loopback(name):  # each host has its own
+            return not endpoint.answers
+        tries = [tried for vitals in self.clues.vitals.values() for tried in vitals.endpoints]
+        return not any(tried.answers for tried in tries if tried.url == endpoint.url)
 
-def _component(kind: ServiceKind, host: Host, clues: Clues, works: Answer, *, has_all_it_needs: bool) -> Service:
-    if works is not False or not has_all_it_needs:
-        return Service(kind, host.name, works)
-    facts = clues.facts[host.name]
-    component = COMPONENTS[kind]
-    if not is_set_up(host, facts, component):
-        reasons = [f": {fault.what}" for name in _MANIFEST_CHECKS for fault in facts.faults if fault.name == name]
-        command = shell_line(("ls", "-la", host.paths.manifests))
-        cause = Cause(f"no {component} runs{''.join(reasons[:1])}", "correct its manifest, or put it back", (command,))
-    elif symptoms := clues.symptoms.get((host.name, component)):
-        response = clues.vitals[host.name].api_response if kind is ServiceKind.API_SERVER else ""
-        cause = find_cause(component, host, facts, symptoms, response)
-    else:
-        cause = Cause(f"{component} does not work, and its log was not read", "check again", outlook=Outlook.UNKNOWN)
-    return Service(kind, host.name, False, cause)
-
-
-def _endpoint(host: Host, vitals: Vitals) -> Service:
-    dead = [endpoint for endpoint in vitals.endpoints if not endpoint.answers]
-    if not dead:
-        return Service(ServiceKind.ENDPOINT, host.name, True if vitals.endpoints else None)
-    cause = Cause(
-        f"the API server works, but {dead[0].url}, the address in {dead[0].kubeconfig}, does not",
-        "repair what provides that address: the load balancer, kube-vip, keepalived or DNS",
-        (shell_line(("curl", "-ksSm5", f"{dead[0].url}/version")),),
-        Outlook.UNKNOWN,
-    )
-    return Service(ServiceKind.ENDPOINT, host.name, False, cause if vitals.is_api_ready else None)
+    def _node(self) -> Service:
+        status = self.vitals.api.node
+        # Some installers register no master as a Node.
+        if status is None or not any(trial.node for trial in self.trials):
+            return Service(ServiceKind.NODE, self.host.name, None)
+        if is_node_ready(status):
+            return Service(ServiceKind.NODE, self.host.name, True)
+        summary = f"the Node is {status}" if status else f"the cluster has no Node {self.host.node}"
+        command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", self.host.units.kubelet))
+        complaints = self._subject(COMPONENTS[ServiceKind.NODE]).symptoms.kubelet_log.complaints
+        remedy = "the cause is not known: look at kubelet, the container runtime and the network plugin"
+        cause = Cause(summary, remedy, (command,), Outlook.UNKNOWN, "".join(complaints[:1]))
+        return Service(ServiceKind.NODE, self.host.name, False, cause)

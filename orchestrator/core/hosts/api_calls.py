@@ -85,6 +85,23 @@ def read_api_response(status: int, body: str, retry_after: str = "") -> ApiRespo
     return ApiResponse(status, retry_after_s=retry_after_s)
 
 
+def read_node_statuses(body: str) -> dict[str, str] | None:
+    """Return the status of each Node in a Table response, or None if the response is not such a table.
+
+    The columns are defined in Kubernetes' pkg/printers/internalversion/printers.go, printNode.
+    """
+    with suppress(ValueError, KeyError, TypeError, IndexError, RecursionError):
+        table = json.loads(body)
+        columns = [column["name"] for column in table["columnDefinitions"]]
+        name, status = columns.index("Name"), columns.index("Status")
+        return {str(row["cells"][name]): str(row["cells"][status]) for row in table["rows"] or ()}
+    return None
+
+
+def is_node_ready(status: str) -> bool:
+    return "Ready" in status.split(",")
+
+
 # --- Sending requests through a host that runs an API server: templates/host/recover/ask.sh ---
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -15,7 +16,10 @@ from orchestrator.core.hosts.logs import LogEnd, parse_log
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
+from orchestrator.etcd.wal import segment_position
 
+_MAX_LISTING_CHARS = 100_000
+_SNAP_FILE = re.compile(r"^[0-9a-f]{16}-([0-9a-f]{16})\.snap$", re.MULTILINE)
 _NO_LOG = LogEnd()
 _FIRST_WAL_FILE = "0000000000000000-0000000000000000.wal"
 
@@ -34,6 +38,27 @@ class WalFiles:
     begun_s: int
     written_s: int
     images: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
+
+    @property
+    def first_index(self) -> int:
+        position = segment_position(self.names[0]) if self.names else None
+        return position[1] if position else 0
+
+
+@dataclass(frozen=True, slots=True)
+class FileReading:
+    """What reading all of a member's database and WAL has shown. The reading stops at the first damage.
+
+    Attributes:
+        applied_index: The last Raft entry that the database has applied.
+        wal_index: The last Raft entry in the WAL.
+    """
+
+    database_damage: str = ""
+    wal_damage: str = ""
+    applied_index: int = 0
+    wal_index: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +73,9 @@ class Symptoms:
         read_only: The mount point of the data or the WAL, if it is read-only.
         is_headless: Whether the database lacks the header of one.
         is_locked: Whether a process holds the database.
+        database_born_s: When the database's file was created; 0 if the filesystem does not say.
+        snapshot_index: The Raft entry of the newest `.snap` file.
+        reading: None unless the files were read.
     """
 
     log: LogEnd = _NO_LOG
@@ -61,6 +89,20 @@ class Symptoms:
     is_headless: bool = False
     is_locked: bool = False
     wal: WalFiles | None = None
+    database_born_s: int = 0
+    snapshot_index: int = 0
+    reading: FileReading | None = None
+
+    @property
+    def may_have_new_wal(self) -> bool:
+        """Whether the WAL starts at the first entry, although the database may be older than it."""
+        if self.wal is None or not self.wal.is_whole:
+            return False
+        return not self.wal.begun_s or self.wal.begun_s > self.database_born_s
+
+
+def wal_directory(etcd: EtcdConfig) -> str:
+    return etcd.wal_dir or f"{etcd.member_path}/wal"
 
 
 def pod_of(facts: HostFacts, component: ControlPlaneComponent) -> StaticPod | None:
@@ -107,11 +149,12 @@ def symptoms_query(
     else:
         values |= {"unit": unit_of(host, component), "settings": facts.referenced_files}
     if etcd:
-        values |= {"data": etcd.data, "member": etcd.member_path, "wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
+        values |= {"data": etcd.data, "member": etcd.member_path, "wal": wal_directory(etcd)}
     return Script(file="observe/symptoms.sh", values=values, timeout_s=timeouts.QUERY_S)
 
 
 def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
+    snapshots = _SNAP_FILE.findall(facts.get("snap_files", "")[:_MAX_LISTING_CHARS])
     return Symptoms(
         log=parse_log(facts.get("component_log", "")),
         is_log_outdated="log_outdated" in facts,
@@ -123,13 +166,21 @@ def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
         has_database="database_exists" in facts,
         is_headless="database_headless" in facts,
         is_locked="database_locked" in facts,
-        wal=_read_wal(facts["wal_span"], facts.get("wal_images", "")) if "wal_span" in facts else None,
+        wal=_read_wal(facts) if "wal_span" in facts else None,
+        database_born_s=to_int(facts.get("database_born", "").strip()[:11]),
+        snapshot_index=int(max(snapshots, default="0"), 16),
     )
 
 
-def _read_wal(text: str, images: str) -> WalFiles:
-    first_file, begun, written = (*text[:200].split(), "", "", "")[:3]
-    return WalFiles(first_file == _FIRST_WAL_FILE, to_int(begun[:11]), to_int(written[:11]), _lines(images))
+def _read_wal(facts: Mapping[str, str]) -> WalFiles:
+    first_file, begun, written = (*facts["wal_span"][:200].split(), "", "", "")[:3]
+    return WalFiles(
+        is_whole=first_file == _FIRST_WAL_FILE,
+        begun_s=to_int(begun[:11]),
+        written_s=to_int(written[:11]),
+        images=_lines(facts.get("wal_images", "")),
+        names=tuple(filter(segment_position, facts.get("wal_files", "")[:_MAX_LISTING_CHARS].split())),
+    )
 
 
 def _lines(text: str) -> tuple[str, ...]:

@@ -7,12 +7,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.api_trial import ApiTrial, read_api_trial, trial_values
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.hosts.queries import client_values, parse_http
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
+from orchestrator.core.hosts.symptoms import wal_directory
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
@@ -22,6 +24,8 @@ from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.nodes import read_lease_expiry
 
 _MAX_LINES = 100
+_MIN_SLOW_SYNCS = 2
+_STALL_S = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +54,9 @@ class Vitals:
         leases: Whether each controller holds its lease.
         login_certificates: The certificate in the administrator's kubeconfig.
         etcdctl: The path of an etcdctl, if one was asked for.
+        processes: The components of Kubernetes that run on the host.
+        has_wal: Whether the running member's WAL is still on its disk.
+        sync_s: How long etcd waits for each sync of its WAL at present; 0 if nothing suggests that it is slow.
     """
 
     peers: Mapping[str, bool] = field(default_factory=dict)
@@ -59,6 +66,10 @@ class Vitals:
     leases: Mapping[ControlPlaneComponent, bool | None] = field(default_factory=dict)
     login_certificates: tuple[Certificate, ...] = ()
     etcdctl: str = ""
+    api: ApiTrial = field(default_factory=ApiTrial)
+    processes: frozenset[str] = frozenset()
+    has_wal: bool | None = None
+    sync_s: float = 0
 
 
 def vitals_query(
@@ -71,7 +82,9 @@ def vitals_query(
         "kubelet_kubeconfig": KUBELET_KUBECONFIG,
         "peers": "\n".join(f"{peer.url} {peer.address} {'expected' if peer.is_expected else ''}" for peer in peers),
     }
+    values |= trial_values(host, facts)
     if etcd := facts.member.config:
+        values["wal"] = wal_directory(etcd) if facts.member.live else ""
         values |= {**client_values(etcd), "peer_ca": etcd.peer_tls.ca}
         values["prefix"] = facts.api.etcd_prefix if facts.member.has_quorum else ""
         values["member"] = etcd.member_path if finds_etcdctl and facts.member.live else ""
@@ -81,10 +94,16 @@ def vitals_query(
 def read_vitals(facts: Mapping[str, str]) -> Vitals:
     now_s = to_int(facts.get("leases_read_at", ""))
     response = printable(facts.get("api_readiness", "")[:300]).strip()
+    peers = {url: answer == "yes" for answer, url in _rows(facts.get("peer_ports", ""), 2)}
+    processes = frozenset(name for _, _, name in _rows(facts.get("processes", ""), 3))
     return Vitals(
-        peers={url: answer == "yes" for answer, url in _rows(facts.get("peer_ports", ""), 2)},
+        peers=peers,
         is_api_ready=response == "ok" if "api_readiness" in facts else None,
         api_response=response,
+        api=read_api_trial(facts),
+        processes=processes,
+        has_wal={"yes": True, "no": False}.get(facts.get("has_wal", "").strip()),
+        sync_s=_mean_sync_s(facts.get("sync_times", "")),
         endpoints=tuple(
             Endpoint(printable(url), printable(path), answer == "yes")
             for answer, url, path in _rows(facts.get("endpoints", ""), 3)
@@ -96,6 +115,16 @@ def read_vitals(facts: Mapping[str, str]) -> Vitals:
         login_certificates=parse_certificates(facts.get("login_certificate", ""), 1),
         etcdctl=facts.get("etcdctl", "").strip(),
     )
+
+
+def _mean_sync_s(text: str) -> float:
+    """Compare two samples of `SYNCS SLOW_SYNCS MILLISECONDS`. One short hiccup does not make a disk slow."""
+    samples = _rows(text, 3)
+    if len(samples) != 2:
+        return 0
+    syncs, slow, total_ms = (to_int(after[:20]) - to_int(before[:20]) for before, after in zip(*samples, strict=True))
+    mean_s = total_ms / 1000 / max(syncs, 1)
+    return mean_s if slow >= _MIN_SLOW_SYNCS or mean_s >= _STALL_S else 0
 
 
 def _rows(text: str, width: int) -> list[list[str]]:

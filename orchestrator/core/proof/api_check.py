@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from orchestrator.core.hosts.api_calls import is_node_ready
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.api_queries import ApiServerResponses, expected_counts
@@ -94,7 +95,7 @@ def judge_api_servers(
         unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
         differences = ()
     unlistable = {name for name in expected if any(api_names[name] in server.errors for server in checked)}
-    renewed = {name for server in checked for name in server.renewed if _is_ready(server.nodes.get(name, ""))}
+    renewed = {name for server in checked for name in server.renewed if is_node_ready(server.nodes.get(name, ""))}
     return ApiCheckResult(
         answers=tuple(responses),
         failures=(*liveness_failures(plan, responses, proof), *differences, *_dead_endpoints(evidence)),
@@ -209,14 +210,10 @@ def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str])
     renewed = {name for server in checked for name in server.renewed}
     for name in sorted({name for server in checked for name in server.nodes} - excluded_nodes):
         statuses = (server.nodes.get(name, "Ready") for server in checked)
-        not_ready = [status for status in statuses if not _is_ready(status)]
+        not_ready = [status for status in statuses if not is_node_ready(status)]
         if not_ready or name not in renewed:
             problem = f"node {name} is {not_ready[0]}" if not_ready else f"node {name} does not renew its lease"
             yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
-
-
-def _is_ready(status: str) -> bool:
-    return "Ready" in status.split(",")
 
 
 def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:

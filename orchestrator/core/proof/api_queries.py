@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from contextlib import suppress
 from typing import Any
 
 from pydantic import Field
 
+from orchestrator.core.hosts.api_calls import read_node_statuses
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -134,7 +134,7 @@ def read_api_responses(host: str, output: str) -> ApiServerResponses:
     if not responses.is_ready or responses.unasked:
         return responses
     body, _, status = facts.get("nodes", "").rstrip().rpartition("\n")
-    nodes = _node_statuses(body)
+    nodes = read_node_statuses(body)
     if status != "200" or nodes is None:
         return responses.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
     leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
@@ -162,19 +162,6 @@ def _readyz_summary(readyz: str) -> str:
     """
     failing = [line.removeprefix("[-]") for line in readyz.splitlines() if line.startswith("[-]")]
     return "; ".join(failing) or readyz.strip()
-
-
-def _node_statuses(body: str) -> dict[str, str] | None:
-    """Return the status of each Node in a Table response, or None if the response is not such a table.
-
-    The columns are defined in Kubernetes' pkg/printers/internalversion/printers.go, printNode.
-    """
-    with suppress(ValueError, KeyError, TypeError, IndexError, RecursionError):
-        table = json.loads(body)
-        columns = [column["name"] for column in table["columnDefinitions"]]
-        name, status = columns.index("Name"), columns.index("Status")
-        return {str(row["cells"][name]): str(row["cells"][status]) for row in table["rows"] or ()}
-    return None
 
 
 def _object_counts(text: str) -> Iterable[tuple[str, int | None]]:

@@ -18,12 +18,15 @@ read_only_disks() {
 database_facts() { # DATABASE
     [ -f "$1" ] || return 0
     fact database_exists echo yes
+    fact database_born stat -c %W "$1"
+    fact snap_files ls "${1%/*}"
     if [ -s "$1" ] && command -v od >/dev/null && ! has_database_header "$1"; then fact database_headless echo yes; fi
     if ! flock -n "$1" true; then fact database_locked echo yes; fi
 }
 wal_facts() { # FILE...: reports the first file's name and birth, the last write, and the control plane's images.
     [ -f "$1" ] || return 0
     fact wal_span echo "${1##*/}" "$(stat -c %W "$1")" "$(stat -c %Y "$@" | sort -n | tail -n 1)"
+    fact wal_files ls "$wal"
     fact wal_images mirrored_images "$@"
 }
 

@@ -1,7 +1,9 @@
-# Tests what a control plane host reaches: its peers, its API server, the address in its kubeconfigs, and the leases of
-# the controllers. Leaves nothing on the host.
+# Tests what works on a control plane host: its links to its peers, etcd's disk, its API server, the address in its
+# kubeconfigs, and the controllers. Leaves nothing on the host.
 # values: [port] kubeconfig kubelet_kubeconfig [peers] [prefix] [member] addresses...
 # values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_ca] [peer_cert] [peer_key]
+# values: node kinds selection [encrypts] [wal]
+#   wal      the directory of the WAL, if the member responds
 #   port     the API server's port, if it is to be tested
 #   peers    lines of `URL ADDRESS [expected]`; an expected peer is known to listen
 #   prefix   the prefix of the API server's keys, if the member serves
@@ -11,6 +13,9 @@
 {% include "host/lib/etcd/etcd_tools.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/kubernetes/api_client.sh" %}
+{% include "host/lib/kubernetes/api_trial.sh" %}
+{% include "host/lib/etcd/sync_times.sh" %}
+{% include "host/lib/services/processes.sh" %}
 {% include "host/lib/kubernetes/certificate.sh" %}
 {% include "host/lib/kubernetes/readyz.sh" %}
 accepts_connection() { # ADDRESS PORT: a member that hangs still does, but a firewall does not.
@@ -34,10 +39,16 @@ read_lease() { # NAME
     key=$(printf '%s/leases/kube-system/%s' "$prefix" "$1" | base64 | tr -d '\n')
     query_client POST /v3/kv/range "{\"key\":\"$key\",\"serializable\":true}"
 }
+has_wal() {
+    set -- "$wal"/*.wal
+    if [ -f "$1" ]; then echo yes; else echo no; fi
+}
 etcd_facts() {
     echo "$peers" | while read -r url address expected; do
         if [ -n "$url" ]; then try_peer "$url" "$address" "$expected" & fi
     done | fact peer_ports
+    if [ -n "$wal" ]; then fact has_wal has_wal; fi
+    if [ -n "$wal" ] && [ -n "$port" ]; then fact sync_times sync_times; fi
     if [ -n "$prefix" ]; then
         fact leases_read_at date +%s
         fact controller_manager_lease read_lease kube-controller-manager
@@ -59,6 +70,16 @@ try_endpoint() ( # KUBECONFIG: prints `yes` or `no`, the address of its only clu
     *) echo "yes $url $1" ;;
     esac
 )
+login_facts() (
+    log_in /run 2>/dev/null || exit 0
+    try_api
+)
+endpoint_facts() {
+    if [ "$ready" = ok ] || needs_login; then
+        { try_endpoint "$kubeconfig" & try_endpoint "$kubelet_kubeconfig"; } | sort | fact endpoints
+    fi
+    fact processes control_plane_by_name
+}
 api_facts() { # ADDRESS...
     [ -n "$port" ] || return 0
     { command -v curl || command -v openssl; } >/dev/null || return 0
@@ -67,9 +88,10 @@ api_facts() { # ADDRESS...
         ready=$(log_in /run 2>/dev/null && readyz_with_login) || ready=Unauthorized
     fi
     if ! needs_login; then printf %s "$ready" | sed '/^\[+\]/d' | head -c 2000 | fact api_readiness; fi
-    if [ "$ready" = ok ] || needs_login; then
-        { try_endpoint "$kubeconfig" & try_endpoint "$kubelet_kubeconfig"; } | sort | fact endpoints
-    fi
+    case $ready in
+    '' | *'[-]etcd'*) ;; # Each request would only wait.
+    *) side_by_side endpoint_facts login_facts ;;
+    esac
     pem=$(kubeconfig_file client-certificate 2>/dev/null)
     if [ -n "$pem" ]; then fact login_certificate certificate "$kubeconfig" "$pem"; fi
 }

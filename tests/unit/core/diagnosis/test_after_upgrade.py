@@ -14,7 +14,6 @@ from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 from tests.support.builders import masters, snapshot_facts
 from tests.support.clues import NOW_S, clues
 from tests.support.next_steps import render_after
-from tests.unit.core.diagnosis.recorded_logs import ETCD, LOGS
 
 OLD = "1.33.4"
 NEW = "1.34.3"
@@ -35,8 +34,7 @@ def backup(version, age_s=7200):
 
 def advice(facts, wal_images="", findings=(), **changes):
     """Return the options of the restore that is advised when all databases are damaged."""
-    log = LOGS[ETCD, "zeroed-database"]
-    damaged = read_symptoms({"component_log": log, "wal_span": f"7-9.wal 0 {NOW_S}", "wal_images": wal_images})
+    damaged = read_symptoms({"database_headless": "yes", "wal_span": f"7-9.wal 0 {NOW_S}", "wal_images": wal_images})
     symptoms = {(host, ControlPlaneComponent.ETCD): damaged for host in facts}
     found = clues(facts, symptoms=symptoms, can_restore_settings=True, backups={"a.db": backup(OLD)})
     step = diagnose(replace(found, **changes), findings).next_step

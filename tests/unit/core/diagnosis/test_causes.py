@@ -23,11 +23,11 @@ EXPECTED = {
     "bad-value": ("rejects its flags", "8Gi"),
     "bootstrapped": ("has lost data", "already been bootstrapped"),
     "cluster-id": ("no fatal error", "cluster ID mismatch"),
-    "damaged-pages": ("member/snap/db is damaged", "panic: "),
-    "damaged-wal": ("WAL is damaged", "crc mismatch"),
+    "damaged-pages": ("files were not read", "panic: "),
+    "damaged-wal": ("files were not read", "crc mismatch"),
     "downgrade": ("this version", "cannot be downgraded"),
     "empty-certificate": ("certificate or key is unusable", "PEM"),
-    "empty-database": ("does not match its WAL", "snapshot file doesn't exist"),
+    "empty-database": ("files were not read", "snapshot file doesn't exist"),
     "encryption": ("encryption keys", "expected length"),
     "feature-gate": ("rejects its flags", "Nope"),
     "full-disk": ("disk was full", "no space left on device"),
@@ -40,9 +40,9 @@ EXPECTED = {
     "read-only": ("is read-only", "read-only file system"),
     "removed": ("was removed", "permanently removed"),
     "stopped": ("told to stop", ""),
-    "truncated-database": ("member/snap/db is damaged", "fault"),
+    "truncated-database": ("files were not read", "fault"),
     "unknown-flag": ("rejects its flags", "flag"),
-    "zeroed-database": ("member/snap/db is damaged", "invalid database"),
+    "zeroed-database": ("files were not read", "invalid database"),
 }
 
 
@@ -100,6 +100,11 @@ def test_unknown_cause_is_quoted_as_bounded_text():
     cause = etcd_cause(component_log="panic: new \x1b[2J" + " kind" * 5000)
     assert (cause.outlook, cause.quote[:16]) == (Outlook.UNKNOWN, "panic: new ?[2J ")
     assert len(cause.quote) < MAX_QUOTE_CHARS + 10
+
+
+@pytest.mark.parametrize("name", ["backend-bbolt-freelist", "freepages", "oom-kill", "downgrade-check"])
+def test_name_of_a_rejected_flag_means_nothing(name):
+    assert etcd_cause(component_log=f"flag provided but not defined: -{name}").summary == "etcd rejects its flags"
 
 
 def with_kubelet(state):

@@ -36,6 +36,8 @@ def diagnosis(facts, *comparison, cluster=None, **changes):
 
 def logged(situation, hosts=("master-1", "master-2", "master-3"), component=ControlPlaneComponent.ETCD, **printed):
     log = LOGS.get((ETCD, situation), situation)
+    if situation == "zeroed-database":
+        printed["database_headless"] = "yes"
     return {(host, component): read_symptoms({"component_log": log, **printed}) for host in hosts}
 
 

@@ -2,11 +2,98 @@
 
 from dataclasses import replace
 
+import pytest
+
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.inquiry import service_queries
+from orchestrator.core.diagnosis.state import ServiceKind
+from orchestrator.core.hosts.api_trial import ApiTrial, Renewal, Reply, read_api_trial
+from orchestrator.core.hosts.kubelet import CONTROLLERS
 from orchestrator.core.hosts.symptoms import read_symptoms
+from orchestrator.core.hosts.vitals import read_vitals
 from tests.support.builders import altered, masters
-from tests.support.clues import clues
+from tests.support.clues import ENDPOINT, TRIAL, clues, vitals
+
+DENIED = Reply("pods", 400, 'admission webhook "policy.example.com" denied the request: no owner')
+FILLING = Reply("secrets", 429, "storage is (re)initializing")
+
+
+def services(everywhere=None, **on_second):
+    """Return the services of master-2 that are not known to work."""
+    facts = masters(quorum=True)
+    found = vitals(facts, **everywhere or {})
+    found["master-2"] = replace(found["master-2"], **on_second)
+    state = assemble_state(clues(facts, vitals=found))
+    return {part.kind: part for part in state.services if part.host == "master-2" and not part.works}
+
+
+def faults(everywhere=None, **on_second):
+    return [kind for kind, part in services(everywhere, **on_second).items() if part.fault]
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({"writes": (DENIED, *TRIAL.writes)}, {}),
+        ({"writes": (replace(DENIED, status=500), *TRIAL.writes)}, {}),
+        ({"writes": (Reply("pods", 403, 'User "viewer" cannot create resource "pods"'),)}, {}),
+        ({"writes": (DENIED,)}, {"writes": None}),
+        ({"writes": (*TRIAL.writes, Reply("pods", 500, "failed calling webhook"))}, {"writes": False}),
+        ({"writes": (Reply("pods", 0),)}, {"writes": False}),
+        ({"reads": (FILLING, *TRIAL.reads, Reply("workloads", 404))}, {}),
+        ({"reads": (FILLING,)}, {"reads": None}),
+        ({"reads": (*TRIAL.reads, Reply("pods", 403))}, {"reads": None}),
+        ({"reads": (replace(FILLING, message=f"{FILLING.message}: no key"),)}, {"reads": False}),
+        ({"login": Reply("nodes", 401)}, {"reads": False}),
+        ({"stored": Renewal(100, 1000), "cached": Renewal(98, 998)}, {}),
+        ({"stored": Renewal(100, 1000), "cached": Renewal(102, 1002)}, {}),
+        ({"stored": Renewal(100, 1000), "cached": Renewal(50, 900)}, {"reads": False}),
+        ({"stored": Renewal(100, 1000), "cached": Renewal(900, 995)}, {"reads": False}),
+        ({"node": "Ready,SchedulingDisabled"}, {}),
+        ({"node": "NotReady"}, {"node": False}),
+        ({"node": ""}, {"node": False}),
+    ],
+)
+def test_ready_api_server_must_also_work(changes, expected):
+    found = services(api=replace(TRIAL, **changes))
+    assert {kind: part.works for kind, part in found.items()} == expected
+
+
+def test_without_a_login_nothing_is_confirmed_or_blamed():
+    assert list(services(api=ApiTrial())) == ["reads", "writes", "node"]
+    assert not faults(api=ApiTrial())
+
+
+def test_webhook_that_denies_everything_is_blamed_instead_of_the_controllers():
+    assert faults({"leases": dict.fromkeys(CONTROLLERS, False)}, api=replace(TRIAL, writes=(DENIED,))) == ["writes"]
+
+
+def test_error_does_not_quote_the_stored_object():
+    line = """500 /api/v1/secrets?limit=500 {"message":"Object 'Kind' is missing in 'hunter2'"}"""
+    assert read_api_trial({"api_reads": line}).reads == (Reply("secrets", 500, "Object 'Kind' is missing"),)
+
+
+def test_lease_of_another_master_does_not_hide_a_controller():
+    assert faults(processes={"kube-apiserver", "kube-controller-manager"}) == ["scheduler"]
+
+
+def test_endpoint_is_dead_only_if_no_master_reaches_it():
+    silent = replace(ENDPOINT, answers=False)
+    assert not services(endpoints=(silent,))
+    assert faults({"endpoints": (silent,)}) == ["endpoint"]
+    local = replace(ENDPOINT, url="https://127.0.0.1:8443")
+    assert faults({"endpoints": (local,)}, endpoints=(replace(local, answers=False),)) == ["endpoint"]
+
+
+def test_slow_disk_is_blamed_instead_of_the_api_server():
+    sync_s = read_vitals({"sync_times": "9000 10 50000\n9002 12 55000\n"}).sync_s
+    assert faults(sync_s=sync_s, is_api_ready=False) == ["disk"]
+    assert "takes 2.5 s" in services(sync_s=sync_s)[ServiceKind.DISK].fault.summary
+
+
+@pytest.mark.parametrize("later", ["120 90 225040", "101 91 225600", "100 90 225000", "3 0 9", ""])
+def test_disk_that_was_slow_is_not_blamed(later):
+    assert not services(sync_s=read_vitals({"sync_times": f"100 90 225000\n{later}"}).sync_s)
 
 
 def test_kubelet_that_keeps_failing_beside_running_pods_has_its_log_quoted():

@@ -1,0 +1,95 @@
+"""Judge whether an API server reads and writes. A refusal is a symptom, so most of these causes stay unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from http import HTTPStatus
+
+from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.api_trial import ApiTrial, Reply
+from orchestrator.core.text import pluralize
+
+_MAX_CACHE_LAG_S = 30
+"""The controller-manager renews its Lease every 2 s, and a cache follows within milliseconds."""
+
+
+def judge_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Service:
+    fault = _failed_login(trial, all_trials) or find_unreadable(trial) or _stale_cache(server, trial)
+    if fault:
+        return Service(ServiceKind.READS, server.host.name, False, fault)
+    served = {reply.kind for reply in trial.reads if reply.status != HTTPStatus.NOT_FOUND}
+    read = {reply.kind for reply in trial.reads if reply.is_success}
+    return Service(ServiceKind.READS, server.host.name, True if read and read == served else None)
+
+
+def judge_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Service:
+    """Tell an outage from a policy or a role that only refuses us: then the cluster still renews its leases."""
+    if failures := [reply for reply in trial.writes if _is_failure(reply)]:
+        return _failed_write(host, failures[0])
+    if any(reply.is_success for reply in trial.writes):
+        return Service(ServiceKind.WRITES, host, True)
+    denials = [reply for reply in trial.writes if _is_denial(reply)]
+    if denials and is_lease_held is False:
+        return _failed_write(host, denials[0])
+    statuses = {reply.status for reply in trial.writes}
+    is_read_only_login = statuses == {HTTPStatus.FORBIDDEN} and not denials
+    return Service(ServiceKind.WRITES, host, True if is_read_only_login and is_lease_held else None)
+
+
+def find_unreadable(trial: ApiTrial) -> Cause | None:
+    failures: dict[str, Reply] = {}
+    for reply in trial.reads:
+        if _is_failure(reply) or _is_failed_cache(reply):
+            failures.setdefault(reply.kind, reply)
+    if not failures:
+        return None
+    first, *others = failures.values()
+    more = f" and {pluralize(len(others), 'more kind')}" if others else ""
+    summary = f'the API server cannot read {first.kind}{more}: "{first.message}"'
+    return Cause(summary, "find out what has changed: its keys, its settings or those objects", outlook=Outlook.UNKNOWN)
+
+
+def _is_denial(reply: Reply) -> bool:
+    """Recognise the verdict of a webhook or an admission policy, which may come with any status."""
+    return " denied the request" in reply.message or " denied request" in reply.message
+
+
+def _is_failure(reply: Reply) -> bool:
+    if _is_denial(reply):
+        return False
+    return reply.status == 0 or reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+
+def _is_failed_cache(reply: Reply) -> bool:
+    """Tell a cache that has met an error from one that is being filled, whose message ends before the colon."""
+    return reply.message.startswith("storage is (re)initializing: ")
+
+
+def _failed_write(host: str, reply: Reply) -> Service:
+    summary = f'the API server fails a dry-run write of {reply.kind}: "{reply.message}"'
+    cause = Cause(summary, "repair or undo what stops the write", outlook=Outlook.UNKNOWN)
+    return Service(ServiceKind.WRITES, host, False, cause)
+
+
+def _failed_login(trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Cause | None:
+    if trial.login is None:
+        return None
+    remedy = "compare that kubeconfig with the API server's certificate and its client CA"
+    if trial.login.status == HTTPStatus.UNAUTHORIZED:
+        return Cause("the API server rejects the login of the host's kubeconfig", remedy, outlook=Outlook.UNKNOWN)
+    # If all fail alike, the kubeconfigs may be for a proxy that has a certificate of its own.
+    if trial.login.status == 0 and any(other.reads for other in all_trials):
+        return Cause("the host's kubeconfig gets no response from its API server", remedy, outlook=Outlook.UNKNOWN)
+    return None
+
+
+def _stale_cache(server: Subject, trial: ApiTrial) -> Cause | None:
+    stored = trial.stored
+    cached = trial.cached
+    if stored is None or cached is None:
+        return None
+    is_of_other_history = cached.revision > stored.revision and cached.at_s < stored.at_s
+    if not is_of_other_history and abs(cached.at_s - stored.at_s) <= _MAX_CACHE_LAG_S:
+        return None
+    return server.restart("the API server serves outdated data: its cache does not follow etcd", "restart it")
