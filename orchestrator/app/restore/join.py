@@ -19,6 +19,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.app.session.session import Session
 from orchestrator.core.checks.etcd_unit import check_etcd_installed, has_etcd_pod, needed_files
 from orchestrator.core.checks.join import (
+    RESTORE_ONLY_CHECKS,
     agent_can_join,
     check_join,
     check_join_disk_space,
@@ -45,9 +46,6 @@ from orchestrator.core.timeouts import RESTART_S
 from orchestrator.engine.observe import read_text
 from orchestrator.errors import RefusedError, suggest_variant
 from orchestrator.ports import HostReadError
-
-_RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member", "split-cluster"))
-"""The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +83,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     masters = [master.name for master in cluster.inventory.masters]
     has_agent = cluster.distro.etcd.aided  # it mounts the data volume, so nobody else may create that
     method = replace(checking.method_without_tool(cluster), joining="" if has_agent else host)
-    preflight = await checking.run_preflight(cluster, None, overrides | _RESTORE_ONLY_CHECKS, method)
+    preflight = await checking.run_preflight(cluster, None, overrides | RESTORE_ONLY_CHECKS, method)
     refusals.refuse_claimed(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
     aided = has_agent and agent_can_join(roster, host)
@@ -195,5 +193,5 @@ async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:
 
 def _relevant_findings(findings: tuple[Finding, ...], masters: list[str]) -> tuple[Finding, ...]:
     return tuple(
-        finding for finding in findings if finding.name not in _RESTORE_ONLY_CHECKS and finding.host in ("", *masters)
+        finding for finding in findings if finding.name not in RESTORE_ONLY_CHECKS and finding.host in ("", *masters)
     )

@@ -18,6 +18,8 @@ from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import format_size, pluralize, printable
 from orchestrator.etcd.legacy import has_learners
 
+RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member", "split-cluster"))
+"""The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
 ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 

@@ -190,8 +190,10 @@ class Roster:
         # Most masters may have been installed anew, while the rest has the data.
         if own.view.lacks_kube_system or any(facts.member.is_disputed for facts in own.masters.values()):
             return False
-        serves_alone = own.view.has_quorum and not any(side.view.has_quorum for side in others)
-        return self.is_majority(own.view.members if serves_alone else own.masters)
+        if any(side.serving for side in others):
+            # A side that serves while the cluster does not has the only new writes.
+            return bool(own.serving) and self.is_majority(own.masters)
+        return self.is_majority(own.view.members if own.serving else own.masters)
 
 
 def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:

@@ -1,153 +1,160 @@
-"""A model of a cluster: what each situation looks like, and what each remedy does to it."""
+"""A model of a cluster: the situations that it can be in, and what each remedy does to it."""
 
-from dataclasses import replace
-from functools import cache
 from itertools import combinations_with_replacement
 from typing import NamedTuple
 
-from orchestrator.core.diagnosis.state import (
-    Cause,
-    ClusterState,
-    Data,
-    DataLoss,
-    Member,
-    Outlook,
-    Service,
-    ServiceKind,
-    Source,
-    SourceKind,
-)
 from orchestrator.core.diagnosis.verdict import Remedy
-from orchestrator.core.model.finding import warn
 
-UP = Member("", reachable=True, configured=True, running=True, serves=True, reaches_peers=True, data=Data.SOUND)
-DOWN = Member("", reachable=True, configured=True, running=False, serves=False)
-REPAIR = Cause("a known fault", "repair it")
-SERVICE_REPAIR = Cause("a service's fault", "repair it")
-RIDDLE = Cause("an unknown fault", "read the log", outlook=Outlook.UNKNOWN)
-DAMAGE = Cause("bad data", outlook=Outlook.LOST)
-MASTERS = {
-    "well": UP,
-    "diverged": replace(UP, data=Data.DIVERGED, fault=DAMAGE),
-    "detached": replace(UP, data=Data.ABSENT, fault=DAMAGE),
-    "cut off": replace(UP, serves=False, reaches_peers=False, fault=REPAIR),
-    "foreign": replace(UP, serves=False, data=Data.FOREIGN, fault=DAMAGE),
-    "stopped": replace(DOWN, data=Data.SOUND, fault=replace(REPAIR, outlook=Outlook.STOPPED)),
-    "unexplained": replace(DOWN, fault=RIDDLE),
-    "damaged": replace(DOWN, data=Data.DAMAGED, fault=DAMAGE),
-    "empty": replace(DOWN, configured=False, data=Data.ABSENT, fault=DAMAGE),
-    "off": Member("", reachable=False, serves=False),
-    "lost": Member("", reachable=False, serves=False, is_lost=True),
-    "locked": Member("", running=True),
-}
-IN_CONTACT = ("well", "diverged", "detached", "locked")
-WITH_EVIDENCE = ("diverged", "detached", "foreign", "damaged", "empty", "lost")
-SOURCES = {
-    "old copy": Source(SourceKind.COPY, "old copy", True, 10),
-    "backup": Source(SourceKind.BACKUP, "backup", True, 20),
-    "new copy": Source(SourceKind.COPY, "new copy", True, 30),
-    "member": Source(SourceKind.MEMBER, "member", True, 40, 40),
-    "fresh backup": Source(SourceKind.BACKUP, "fresh backup", True, 50),
-    "unproven": Source(SourceKind.COPY, "unproven", None, 60),
-    "another cluster's": Source(SourceKind.BACKUP, "another cluster's", False, 70),
-}
-SERVICES = {
-    "expired": Service(ServiceKind.CERTIFICATES, "0", False, SERVICE_REPAIR),
-    "API down": Service(ServiceKind.API_SERVER, "0", False, SERVICE_REPAIR),
-    "endpoint gone": Service(ServiceKind.ENDPOINT, "0", False, RIDDLE),
-    "lease unread": Service(ServiceKind.SCHEDULER, "0", None),
-}
-TROUBLES = (*SERVICES, "NOSPACE", "CORRUPT", "alarms unread", "links untried", "uncompared", "emptied", "run")
+SERVING = ("well", "diverged", "detached")
+IN_CONTACT = (*SERVING, "locked")
+"""A locked master works, but refuses the login."""
+ALONE = ("forced", "reinstalled")
+"""These run clusters of their own, after `--force-new-cluster` and after `kubeadm reset; kubeadm init`."""
+REPAIRABLE = ("stopped", "cut off", "learner")
+UNSEEN = ("off", "lost", "locked")
+WITH_EVIDENCE = ("diverged", "detached", *ALONE, "removed", "damaged", "empty", "lost")
+MASTERS = tuple(dict.fromkeys(("well", *REPAIRABLE, "unexplained", *UNSEEN, *WITH_EVIDENCE)))
+UNKNOWNS = ("lease unread", "alarms unread", "links untried", "uncompared")
+TROUBLES = (*UNKNOWNS, "expired", "API down", "endpoint gone", "NOSPACE", "CORRUPT", "emptied", "run", "stranger")
+"""A stranger is a dead member that no host of the inventory runs."""
+USUAL = ("backup", "old copy")
+SETTINGS = (
+    ("unproven copy", "another cluster's backup"),
+    ("backup", "new copy", "unproven copy"),
+    ("CORRUPT", "uncompared"),
+    ("backup", "--snapshot"),
+    ("emptied", "backup", "--snapshot"),
+    ("backup", "stranger", "--gone"),
+    *(("backup", trouble) for trouble in TROUBLES),
+)
 
 
 class World(NamedTuple):
-    """``removed`` has the numbers of the masters that etcd does not list."""
+    """``unlisted`` has the masters that the cluster does not list."""
 
     masters: tuple
     circumstances: frozenset
-    removed: frozenset = frozenset()
+    unlisted: frozenset = frozenset()
+
+    @property
+    def kinds(self):
+        return {f"master-{number}": kind for number, kind in enumerate(self.masters, 1)}
+
+    def hosts(self, *kinds):
+        return [host for host, kind in self.kinds.items() if kind in kinds]
+
+    def has(self, *names):
+        return not {*self.masters, *self.circumstances}.isdisjoint(names)
 
     @property
     def voters(self):
-        return [kind for number, kind in enumerate(self.masters) if number not in self.removed]
+        listed = [kind for host, kind in self.kinds.items() if host not in self.unlisted]
+        if self.has("stranger"):
+            listed.append("stranger")
+        return [kind for kind in listed if kind != "learner"]
 
     @property
     def has_quorum(self):
         return 2 * sum(kind in IN_CONTACT for kind in self.voters) > len(self.voters)
 
+    @property
+    def serving(self):
+        return self.hosts(*SERVING) if self.has_quorum else []
+
     def without(self, *circumstances):
         return self._replace(circumstances=self.circumstances - set(circumstances))
 
-    def healed(self, number):
-        masters = (*self.masters[:number], "well", *self.masters[number + 1 :])
-        return self._replace(masters=masters, removed=self.removed - {number})
+    def adding(self, circumstance):
+        return self._replace(circumstances=self.circumstances | {circumstance})
+
+    def turning(self, hosts, kind):
+        return self._replace(masters=tuple((self.kinds | dict.fromkeys(hosts, kind)).values()))
+
+    def removing(self, hosts):
+        return self._replace(unlisted=self.unlisted | set(hosts))
+
+    def healing(self, hosts):
+        return self.turning(hosts, "well")._replace(unlisted=self.unlisted - set(hosts))
 
 
-def worlds(count):
-    """Yield every combination of masters. Up to three masters, yield it with every trouble and choice of sources."""
-    settings = [("backup", "old copy")]
-    if count <= 3:
-        settings += [("unproven", "another cluster's"), ("backup", "new copy", "unproven"), ("CORRUPT", "uncompared")]
-        settings += [("backup", trouble) for trouble in TROUBLES]
+def world_of(masters, *circumstances):
+    world = World(tuple(masters), frozenset(circumstances))
+    return world.removing(world.hosts("removed", "reinstalled"))
+
+
+def worlds(count, max_broken, settings):
+    """Yield every possible combination of masters in each setting."""
     for masters in combinations_with_replacement(MASTERS, count):
-        if "diverged" not in masters or 2 * masters.count("well") > count:  # only a majority can show that
-            yield from (World(masters, frozenset(setting)) for setting in settings)
+        if count - masters.count("well") <= max_broken:
+            yield from filter(_is_possible, (world_of(masters, *setting) for setting in settings))
 
 
-@cache
-def _member(number, kind, has_quorum, votes, has_tried_links):
-    member = replace(MASTERS[kind], host=str(number), votes=votes)
-    if member.serves and not has_quorum:
-        return replace(member, serves=False, data=Data.SOUND, fault=None)
-    return member if has_tried_links else replace(member, reaches_peers=None)
+def _is_possible(world):
+    if world.has("diverged") and 2 * len(world.hosts("well")) <= len(world.masters):
+        return False  # only a majority can show that
+    if world.has("emptied") and (world.has(*ALONE) or not world.serving):
+        return False
+    if world.masters == ("cut off",):
+        return False
+    return bool(set(world.masters) - {"learner", "removed", "reinstalled"})
 
 
-def observe(world):
-    has_quorum = world.has_quorum
-    present = world.circumstances
-    members = tuple(
-        _member(number, kind, has_quorum, number not in world.removed, "links untried" not in present)
-        for number, kind in enumerate(world.masters)
-    )
-    if not has_quorum and any(member.reachable and not member.needs_new_data for member in members):
-        present |= {"member"}
-    return ClusterState(
-        members,
-        tuple(service for name, service in SERVICES.items() if name in present),
-        tuple(source for name, source in SOURCES.items() if name in present),
-        open_run="a" if "run" in present else "",
-        alarms=None if "alarms unread" in present else present & {"NOSPACE", "CORRUPT"},
-        data_agrees=None if "uncompared" in present else "diverged" not in world.masters,
-        loss=DataLoss(warn("cluster-replaced", "", "empty", "")) if has_quorum and "emptied" in present else None,
-        has_fresh_backup="fresh backup" in present,
-    )
+def as_it_appears(world):
+    """Take a master that runs alone for the cluster, if no other one has a running member or sound data."""
+    alone = world.hosts("forced") or world.hosts("reinstalled")
+    traces = set(world.masters) - {*ALONE, *UNSEEN, "empty"}
+    if world.has("forced"):
+        traces -= {"damaged"}
+    if len(alone) != 1 or traces:
+        return world
+    if not world.has("forced"):
+        world = world.adding("emptied")
+    return world.without("stranger").removing(world.kinds).healing(alone)
 
 
 def apply(world, verdict):
-    """Return the world after a remedy. Fail if etcd or the command would refuse it."""
-    numbers = [int(host) for host in verdict.hosts]
+    """Return the world after a remedy. Fail if etcd would refuse it."""
     match verdict.step:
-        case Remedy.REPAIR if verdict.cause is SERVICE_REPAIR:
-            return world.without("expired", "API down")
         case Remedy.REPAIR:
-            assert world.masters[numbers[0]] in ("stopped", "cut off")
-            return world.healed(numbers[0])
+            return _repair(world, verdict)
         case Remedy.CONTINUE_RUN:
             return world.without("run")
         case Remedy.RESTORE:
-            assert not {"off", "locked"} & set(world.masters)
-            assert all((kind in ("lost", "empty")) == (number in numbers) for number, kind in enumerate(world.masters))
-            masters = tuple(kind if number in numbers else "well" for number, kind in enumerate(world.masters))
-            return world.without("emptied")._replace(masters=masters, removed=frozenset(numbers))
+            assert not world.has("off", "locked")
+            assert list(verdict.hosts) == world.hosts("lost", "empty")
+            restored = world.removing(verdict.hosts).healing(world.kinds.keys() - verdict.hosts)
+            return restored.without("emptied", "stranger", "--snapshot")
     assert world.has_quorum
     match verdict.step:
+        case Remedy.REMOVE_MEMBER if verdict.hosts == ("stranger",):
+            return world.without("stranger")
         case Remedy.REMOVE_MEMBER:
-            return world._replace(removed=world.removed | set(numbers))
+            return world.removing(verdict.hosts)
         case Remedy.JOIN:
-            others = world._replace(removed=world.removed | set(numbers)).voters
-            assert others and all(kind in IN_CONTACT for kind in others)
-            return world.healed(numbers[0])
+            others = world.removing(verdict.hosts).voters
+            assert others
+            assert set(others) <= set(IN_CONTACT)
+            assert not world.has("learner")
+            return world.healing(verdict.hosts)
         case Remedy.BACK_UP:
-            return world._replace(circumstances=world.circumstances | {"fresh backup"})
+            return world.adding("fresh backup")
     cured = {Remedy.FREE_SPACE: "NOSPACE", Remedy.DISARM: "CORRUPT", Remedy.COMPARE_DATA: "uncompared"}
     return world.without(cured[verdict.step])
+
+
+def _repair(world, verdict):
+    kind = world.kinds[verdict.hosts[0]]
+    commands = " ".join(verdict.cause.commands)
+    if "kubeadm certs renew" in commands:
+        return world.without("expired")
+    if "kube-apiserver" in commands:
+        return world.without("API down")
+    if "kubeadm reset" in commands:
+        assert kind == "reinstalled"
+        return world.turning(verdict.hosts, "empty")
+    if "iptables" in commands:  # of two members, either may be blamed for their link
+        return world.healing(world.hosts("cut off"))
+    if kind == "removed":  # while no member runs, nothing shows that etcd will reject its data
+        return world.turning(verdict.hosts, "damaged")
+    assert kind in REPAIRABLE
+    return world.healing(verdict.hosts)

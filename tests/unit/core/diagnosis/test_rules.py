@@ -1,17 +1,46 @@
-"""The five rules of `core.diagnosis.verdict`, on every state of 1, 2, 3 and 5 masters."""
+"""The five rules of `core.diagnosis.verdict`, from the hosts' facts to the checks of the advised command."""
 
 from functools import cache
 
 import pytest
 
-from orchestrator.core.diagnosis.verdict import Question, Remedy, decide
-from orchestrator.core.diagnosis.wording import describe
-from tests.unit.core.diagnosis.model import SOURCES, TROUBLES, WITH_EVIDENCE, apply, observe, worlds
+from orchestrator.core.checks import check_all
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.state import SourceKind
+from orchestrator.core.diagnosis.verdict import Question, Remedy
+from orchestrator.errors import suggest_command
+from tests.unit.core.diagnosis.model import (
+    ALONE,
+    REPAIRABLE,
+    SERVING,
+    SETTINGS,
+    TROUBLES,
+    UNKNOWNS,
+    USUAL,
+    WITH_EVIDENCE,
+    apply,
+    as_it_appears,
+    worlds,
+)
+from tests.unit.core.diagnosis.observed import AGES_S, SNAPSHOT, observe
+from tests.unit.core.diagnosis.refusals import METHOD, refusals
 
 
-@pytest.mark.parametrize("count", [1, 2, 3, 5])
-def test_rules_hold_on_every_state_and_along_the_advice(count):
-    for world in worlds(count):
+@pytest.mark.parametrize(
+    ("count", "max_broken", "settings"),
+    [
+        (1, 1, (USUAL, *SETTINGS)),
+        (2, 2, (USUAL,)),
+        (3, 3, (USUAL,)),
+        (3, 1, SETTINGS),
+        (5, 2, (USUAL,)),
+        pytest.param(2, 2, SETTINGS, marks=pytest.mark.full),
+        pytest.param(3, 3, SETTINGS, marks=pytest.mark.full),
+        pytest.param(5, 5, (USUAL,), marks=pytest.mark.full),
+    ],
+)
+def test_rules_hold_on_every_cluster_and_along_the_advice(count, max_broken, settings):
+    for world in worlds(count, max_broken, settings):
         seen = []
         while world is not None:
             assert world not in seen, "the advice goes round in a cycle"
@@ -21,55 +50,106 @@ def test_rules_hold_on_every_state_and_along_the_advice(count):
 
 @cache
 def follow_advice(world):
-    """Check the verdict. Return the next world, or None at a healthy cluster or a question."""
-    state = observe(world)
-    verdict = decide(state)
-    assert all(describe(state, verdict))
+    """Check the diagnosis. Return the next world, or None at a healthy cluster or a question."""
+    clues = observe(world)
+    findings = check_all(clues.inventory, SNAPSHOT if clues.snapshot else None, clues.facts, frozenset(), METHOD)
+    diagnosis = diagnose(clues, (*findings, *clues.comparison))
+    verdict = diagnosis.verdict
+    assert all(diagnosis.sentences)
+    advised_commands_pass_their_checks(world, clues, diagnosis)
+    world = as_it_appears(world)
+    no_command_chooses_between_rivals(world, clues, diagnosis.state)
     fine_needs_every_yes(world, verdict)
     replacing_needs_evidence(world, verdict)
     smallest_remedy_wins(world, verdict)
-    newest_own_data_wins(state, verdict)
+    newest_own_data_wins(world, verdict)
     if isinstance(verdict.step, Question):
         only_the_operator_can_answer(world, verdict)
         return None
     return None if verdict.step is Remedy.NONE else apply(world, verdict)
 
 
+def advised_commands_pass_their_checks(world, clues, diagnosis):
+    steps = [step for condition, step in diagnosis.choices if condition != "then"]
+    if diagnosis.next_step:
+        steps.append(diagnosis.next_step)
+    elif isinstance(diagnosis.verdict.step, Remedy):  # only another CA is a reason to resolve blockers first
+        assert world.has("reinstalled"), world
+    if diagnosis.verdict.step is Question.WHICH_NEW_MACHINE:  # the command is for when it has arrived
+        clues = observe(world.turning(diagnosis.verdict.hosts[:1], "empty"))
+    for step in steps:
+        seen = observe(world.without("stranger")) if step.options.get("gone") else clues
+        assert not refusals(step, seen), (world, step)
+
+
+def no_command_chooses_between_rivals(world, clues, state):
+    if 2 * len(world.serving) > len(world.masters):
+        assert not state.rivals
+        assert [member.host for member in state.serving] == world.serving
+    elif 2 * len(world.hosts("forced")) > len(world.masters):
+        assert state.rivals
+        assert refusals(suggest_command("backup"), clues)
+    if state.rivals:
+        assert "split-cluster" in refusals(suggest_command("salvage", salvage=True), clues)
+        assert all(refusals(suggest_command("join", host), clues) for host in world.hosts("damaged", "empty"))
+
+
 def fine_needs_every_yes(world, verdict):
-    is_fine = set(world.masters) == {"well"} and world.circumstances.isdisjoint(TROUBLES)
-    assert (verdict.step is Remedy.NONE) == is_fine, world
+    if len(world.masters) == 1:  # it has no links, and nothing to be compared with
+        world = world.without("links untried", "uncompared")
+    is_fine = set(world.masters) == {"well"} and not world.has(*TROUBLES)
+    assert (verdict.step is Remedy.NONE) == is_fine
+    if verdict.step is Remedy.DISARM:
+        assert not world.has("diverged")
+        assert len(world.serving) == len(world.voters)
+        assert len(world.serving) == 1 or not world.has("uncompared")
 
 
 def replacing_needs_evidence(world, verdict):
+    evident = (*WITH_EVIDENCE, "stranger") if world.has("--gone") else WITH_EVIDENCE
     if verdict.step in (Remedy.JOIN, Remedy.REMOVE_MEMBER):
-        assert world.masters[int(verdict.hosts[0])] in WITH_EVIDENCE, world
-    if verdict.step is Remedy.RESTORE and "emptied" not in world.circumstances:
-        assert 2 * sum(kind in WITH_EVIDENCE for kind in world.voters) >= len(world.voters), world
+        assert world.kinds.get(verdict.hosts[0], "stranger") in evident
+    if verdict.step is Remedy.RESTORE and not world.has("emptied"):
+        voters = world.voters if world.has(*SERVING, "cut off", "learner") else world.masters  # nobody has the list
+        assert 2 * sum(kind in evident for kind in voters) >= len(voters)
+    if verdict.step in (Remedy.REPAIR, Remedy.JOIN, Remedy.RESTORE) and world.serving:
+        assert world.has("fresh backup") or not world.has("detached")
 
 
 def smallest_remedy_wins(world, verdict):
     if verdict.step is Remedy.JOIN:
-        assert not {"stopped", "cut off"} & set(world.masters), world
+        assert not world.has(*REPAIRABLE, "NOSPACE", "emptied")
     if verdict.step is Remedy.RESTORE and world.has_quorum:
-        assert "emptied" in world.circumstances or world.voters == ["detached"], world
+        assert world.has("emptied") or world.voters == ["detached"]
 
 
-def newest_own_data_wins(state, verdict):
-    if source := (verdict.if_lost or verdict).source:
-        own = [name for name in list(SOURCES)[:-2] if SOURCES[name] in state.sources]
-        assert source.address == own[-1]
+def newest_own_data_wins(world, verdict):
+    source = (verdict.if_lost or verdict).source
+    if source is None:
+        return
+    if world.has("--snapshot"):
+        assert source.address == "named.db"
+    elif source.kind is SourceKind.MEMBER:
+        assert world.kinds[source.address.partition(":")[0]] not in (*ALONE, "damaged")
+    else:
+        assert world.serving or not world.has("well", "unexplained", *REPAIRABLE)
+        own = ["backup"] if world.has("emptied") else ["backup", "fresh backup"]
+        if world.has("damaged", "removed", "emptied"):  # only then are copies looked for
+            own += ["old copy", "new copy"]
+        assert source.address.rpartition("/")[2] == min(filter(world.has, own), key=AGES_S.get)
 
 
 def only_the_operator_can_answer(world, verdict):
-    present = {*world.masters, *world.circumstances}
     reasons = {
-        Question.IS_MACHINE_LOST: {"off"},
-        Question.HOW_TO_LOG_IN: {"locked"},
-        Question.WHAT_IS_THE_CAUSE: {"unexplained", "endpoint gone"},
-        Question.WHICH_NEW_MACHINE: {"lost", "empty"},
-        Question.DOES_THE_REST_WORK: {"lease unread", "alarms unread", "links untried", "uncompared"},
+        Question.IS_MACHINE_LOST: ("off",),
+        Question.HOW_TO_LOG_IN: ("locked",),
+        Question.WHAT_IS_THE_CAUSE: ("unexplained", "endpoint gone"),
+        Question.WHICH_CLUSTER: (*ALONE, "removed"),
+        Question.WHICH_HOST: ("stranger",),
+        Question.WHICH_NEW_MACHINE: ("lost", "empty"),
+        Question.DOES_THE_REST_WORK: UNKNOWNS,
     }
     if verdict.step is Question.WHERE_IS_A_BACKUP:
-        assert "backup" not in present, world
+        assert not world.has("backup")
     else:
-        assert present & reasons[verdict.step], (world, verdict)
+        assert world.has(*reasons[verdict.step])
