@@ -84,7 +84,7 @@ unit-first: $(VENV_READY)
 	$(PYTEST) $(FIRST_HALF)
 
 unit-second: $(VENV_READY)
-	$(PYTEST) $(addprefix --ignore=,$(FIRST_HALF)) tests/unit
+	$(PYTEST) -m 'not full' $(addprefix --ignore=,$(FIRST_HALF)) tests/unit
 
 shellcheck: programs
 	.venv/bin/python -m tools.shellcheck
@@ -141,7 +141,7 @@ full-other-linux: programs
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.
 full-loopback: $(PUBLISH_READY) programs
 	$(PYTEST) -n 3 --dist loadfile $(SLOWEST) -m full --ignore tests/integration/demo \
-		tests/sim tests/integration tests/e2e/loopback
+		tests/unit/core/diagnosis tests/sim tests/integration tests/e2e/loopback
 	$(PYTEST) -n 2 $(SLOWEST) tests/integration/demo
 	$(PYTEST) $(SLOWEST) tests/e2e/test_*.py
 

@@ -151,7 +151,7 @@ def _check_cluster(
         host.name: facts_by_host[host.name] for host in inventory.hosts_to_stop if host.name in facts_by_host
     }
     yield from check_certificate_expiry(control_plane)
-    yield from check_live_alarms(roster.serving)
+    yield from check_live_alarms({name: facts for side in roster.sides for name, facts in side.serving.items()})
     yield from check_split_cluster(roster)
     yield from check_equal_keys({name: facts for name, facts in control_plane.items() if facts.api.is_installed})
     if snapshot:

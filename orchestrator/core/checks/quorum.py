@@ -30,8 +30,7 @@ def check_quorum(roster: Roster, *, restores: bool) -> Iterator[Finding]:
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
     if serving:
         yield _healthy_quorum_finding(roster, serving[0], restores=restores)
-    is_configured = len(roster.unconfigured) < len(roster.hosts)
-    if is_configured and not roster.serving:
+    if roster.configured and not roster.serving:
         yield _lost_quorum_finding(roster)
 
 

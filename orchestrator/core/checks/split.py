@@ -6,6 +6,7 @@ The guards take the ``rivals`` that the diagnosis has confirmed: only it can tel
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 
 from orchestrator.core.hosts.roster import Groups, Roster
 from orchestrator.core.model.finding import Finding, block, warn
@@ -26,7 +27,7 @@ def guard_join(roster: Roster, rivals: Groups, host: str) -> Iterator[Finding]:
         yield block("quorum-missing", "", _describe(rivals), "")
         return
     names = join_names(list(side.masters))
-    outside = [name for group in rivals for name in group if name not in (host, *side.masters)]
+    outside = [name for name in chain(*rivals) if name not in (host, *side.masters)]
     if outside and not side.view.kube_system_uid:
         what = f"{names} may be a new, empty cluster: it shows no kube-system, and lacks {join_names(outside)}"
         yield block("quorum-missing", "", what, "")

@@ -89,12 +89,20 @@ def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | 
         case Question.WHERE_IS_A_BACKUP if state.loss:
             return suggest_command("changes", deleted=True)
         case Question.WHICH_NEW_MACHINE if state.has_quorum:
-            return suggest_command("join", verdict.hosts[0])
+            return _join_new_machine(verdict.hosts, state)
         case Question.IS_MACHINE_LOST if verdict.if_lost and verdict.if_lost.step is Remedy.REMOVE_MEMBER:
             return suggest_variant("check", without=verdict.hosts)
         case Question.IS_MACHINE_LOST:
             return suggest_variant("check")
     return None
+
+
+def _join_new_machine(lost: Sequence[str], state: ClusterState) -> NextStep:
+    """Etcd adds no member while it lists another lost one. `check` has that one removed once a machine is there."""
+    first, *others = lost
+    if any(state.member(host).is_listed for host in others):
+        return suggest_command("check")
+    return suggest_command("join", first)
 
 
 def _choices(verdict: Verdict, state: ClusterState, clues: Clues) -> Iterator[tuple[str, NextStep]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import permutations
 
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Answer, Cause
@@ -11,7 +12,7 @@ from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.vitals import Peer
 from orchestrator.core.text import join_names
 
-_SHOW_FIREWALL = "iptables -S; nft list ruleset; ip route"
+_SHOW_FIREWALL = ("iptables -S || true", "nft list ruleset || true", "ip route")
 
 
 def listens(clues: Clues, host: str) -> bool:
@@ -24,9 +25,11 @@ def listens(clues: Clues, host: str) -> bool:
 def is_running(clues: Clues, host: str) -> bool:
     """Count a member that does not respond: it can hang, and a firewall can cut it off even from its own host."""
     member = clues.facts[host].member
+    if member.live or member.started_new_cluster:
+        return True
     symptoms = clues.etcd_symptoms(host)
     holds_data = symptoms is not None and symptoms.is_locked and not symptoms.log.fatal
-    return member.live is not None or member.started_new_cluster or (holds_data and listens(clues, host))
+    return holds_data and listens(clues, host)
 
 
 def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
@@ -48,14 +51,10 @@ class Links:
     def __init__(self, clues: Clues, roster: Roster) -> None:
         self._clues = clues
         self._urls = roster.peer_urls
-        running = [
-            name
-            for name in clues.masters
-            if name in self._urls and name not in roster.outsiders and is_running(clues, name)
-        ]
-        pairs = [(origin, target) for origin in running for target in running if origin != target]
-        self._running = running
-        self._answers = {pair: self._reaches(*pair) for pair in pairs}
+        listed = self._urls.keys() - set(roster.outsiders)
+        examined = (name for name in clues.masters if name in listed)
+        self._running = [name for name in examined if is_running(clues, name)]
+        self._answers = {pair: self._reaches(*pair) for pair in permutations(self._running, 2)}
 
     def _reaches(self, origin: str, target: str) -> Answer:
         vitals = self._clues.vitals.get(origin)
@@ -75,8 +74,13 @@ class Links:
         """Blame each broken link on the end that has more of them, or else on the one that is called."""
         broken = [pair for pair, answer in self._answers.items() if answer is False]
         counts = Counter(name for pair in broken for name in pair)
-        origins = [origin for origin, target in broken if target == host and counts[host] >= counts[origin]]
-        targets = [target for origin, target in broken if origin == host and counts[host] > counts[target]]
+        origins = []
+        targets = []
+        for origin, target in broken:
+            if target == host and counts[host] >= counts[origin]:
+                origins.append(origin)
+            elif origin == host and counts[host] > counts[target]:
+                targets.append(target)
         clauses = []
         if origins:
             clauses.append(f"port {url_port(self._urls[host])} cannot be reached from {join_names(origins)}")
@@ -87,4 +91,4 @@ class Links:
         if not clauses:
             return None
         remedy = "open that port in the firewalls and security groups, or repair the route or the name's address"
-        return Cause(", and ".join(clauses), remedy, (_SHOW_FIREWALL,))
+        return Cause(", and ".join(clauses), remedy, _SHOW_FIREWALL)

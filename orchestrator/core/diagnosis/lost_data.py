@@ -43,7 +43,8 @@ def find_data_loss(
     facts = serving[next(iter(traces))]
     live = facts.member.live
     assert live is not None
-    if drop := next((earlier for earlier in traces.values() if earlier.deleted_at), None):
+    drop = next((earlier for earlier in traces.values() if earlier.deleted_at), None)
+    if drop:
         what = f"nearly all of etcd's {pluralize(drop.keys_before, 'key')} were deleted at revision {drop.deleted_at}"
         return _deletion(what, str(drop.deleted_at - 1)), _backups_before(clues, sources, live, drop.deleted_at)
 
@@ -51,7 +52,8 @@ def find_data_loss(
     born_s = live.kube_system_created_s or started_s
     age = f"the cluster is only {format_duration(clues.now_s - born_s)} old" if born_s else "the cluster is new"
     is_new_member = clues.now_s - started_s < NEW_CLUSTER_S
-    if is_new_member and (host := next((host for host, earlier in traces.items() if earlier.unmounted), "")):
+    host = next((host for host, earlier in traces.items() if earlier.unmounted), None)
+    if is_new_member and host:
         what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
         remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
         return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
@@ -59,9 +61,9 @@ def find_data_loss(
     backups = _backups_before(clues, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
-    copies = [source for source in sources if source.kind is SourceKind.COPY and source.is_ours]
-    copies = copies if has_started_empty else []
-    if copies or (backups and all(backup.written_s < started_s for backup in backups)):
+    copies = _our_sources(sources, SourceKind.COPY) if has_started_empty else []
+    follows_backups = backups and all(backup.written_s < started_s for backup in backups)
+    if copies or follows_backups:
         what = f"{age}, because etcd has started empty"
         remedy = "restore the earlier data, unless this was intended"
         return DataLoss(warn("cluster-replaced", "", what, remedy)), [*copies, *backups]
@@ -93,4 +95,9 @@ def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, d
         is_older = source.written_s <= (live.kube_system_created_s or clues.now_s)
         return is_older and cluster_uid(metadata) not in ("", live.kube_system_uid)
 
-    return [source for source in sources if source.kind is SourceKind.BACKUP and source.is_ours and is_earlier(source)]
+    return list(filter(is_earlier, _our_sources(sources, SourceKind.BACKUP)))
+
+
+def _our_sources(sources: Sequence[Source], kind: SourceKind) -> list[Source]:
+    ours = (source for source in sources if source.is_ours)
+    return [source for source in ours if source.kind is kind]

@@ -13,8 +13,9 @@ from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.replacement import can_sponsor
+from orchestrator.core.hosts.replacement import can_sponsor, is_empty
 from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
 
@@ -58,14 +59,11 @@ def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Membe
     is_silent = in_inventory and (output is None or output.failure is Failure.UNREACHABLE)
     declared = {*(host.name for host in clues.inventory.left_out), *clues.inventory.gone}
     is_declared = not declared.isdisjoint((member.host, roster.peer_urls.get(member.host)))
-    return replace(
-        member,
-        in_inventory=in_inventory,
-        reachable=False if is_silent else None,
-        is_lost=is_declared and not is_heard,
-        running=is_heard or None,
-        serves=False if is_heard is False or is_declared else None,
-    )
+    if is_silent:
+        member = replace(member, reachable=False)
+    if is_heard is False or is_declared:
+        member = replace(member, serves=False)
+    return replace(member, in_inventory=in_inventory, is_lost=is_declared and not is_heard, running=is_heard or None)
 
 
 def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
@@ -129,9 +127,12 @@ def _obstacle_to_first_start(member: Member, clues: Clues) -> Cause | None:
 def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tuple[Data, Cause]:
     """Tell an empty machine from one whose manifest is broken or was moved away."""
     symptoms = clues.etcd_symptoms(facts.host)
-    faults = [fault for name in SETTINGS_CHECKS for fault in facts.faults if fault.name == name]
-    has_traces = is_running or any(pod.component for pod in facts.pods) or any(f.name != "manifest" for f in faults)
-    if symptoms and not (symptoms.has_database or symptoms.wal or has_traces):
+    faults = [fault for fault in facts.faults if fault.name in SETTINGS_CHECKS]
+    faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
+    has_unusable_manifest = any(fault.name != "manifest" for fault in faults)
+    has_traces = is_running or has_unusable_manifest or not is_empty(facts)
+    lacks_data = symptoms and not (symptoms.has_database or symptoms.wal)
+    if lacks_data and not has_traces:
         return Data.ABSENT, Cause("there are neither settings nor data of etcd", outlook=Outlook.LOST)
     reason = f": {faults[0].what}" if faults else ""
     command = shell_line(("ls", "-la", clues.inventory.host(facts.host).paths.manifests))
@@ -171,12 +172,17 @@ def _other_installation(facts: HostFacts, roster: Roster) -> Cause | None:
 def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, Cause | None]:
     facts = clues.facts[member.host]
     assert facts.member.config is not None
-    if any(finding.checked and finding.host == member.host for finding in clues.comparison or ()):
+    comparison = clues.comparison or ()
+    if any(finding.checked and finding.host == member.host for finding in comparison):
         return Data.DIVERGED, Cause("the data differs from that of the others", outlook=Outlook.REJECTED)
     # With `paths.data`, it is more likely that this path is wrong.
     if member.serves and not (facts.volume.members_on_disk or clues.inventory.host(member.host).paths.data):
         summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
         return Data.ABSENT, Cause(f"{summary}, and would start again without its data", outlook=Outlook.LOST)
+    vitals = clues.vitals.get(member.host, Vitals())
+    if member.serves and facts.volume.members_on_disk and vitals.has_wal is False:
+        summary = "etcd runs on a WAL that was deleted, and would not start again on its data"
+        return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
     if facts.member.is_learner and facts.member.live and roster.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)
@@ -199,15 +205,19 @@ def _while_down(facts: HostFacts, clues: Clues) -> tuple[Data, Cause]:
 
 def _explain_unserving(member: Member, members: list[Member], clues: Clues) -> Member:
     """Find the fault of a member that runs but does not serve, unless it only waits for its peers."""
-    if member.serves or member.fault or not (member.reachable and member.running):
+    is_seen_running = member.reachable and member.running
+    if member.serves or member.fault or not is_seen_running:
         return member
     voters = [other for other in members if other.votes]
-    present = [other for other in voters if other.running and not other.fault]
+    present = sum(bool(other.running) and not other.fault for other in voters)
     facts = clues.facts[member.host]
-    only_waits = facts.member.live and 2 * len(present) <= len(voters)
+    only_waits = facts.member.live and 2 * present <= len(voters)
     if only_waits or (symptoms := clues.etcd_symptoms(member.host)) is None:
         return member
-    return replace(member, fault=find_unserving_cause(clues.inventory.host(member.host), facts, symptoms))
+    cause = find_unserving_cause(clues.inventory.host(member.host), facts, symptoms)
+    if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
+        return replace(member, data=Data.DAMAGED, fault=cause)
+    return replace(member, fault=cause)
 
 
 def find_rivals(clues: Clues, roster: Roster) -> Groups:

@@ -35,12 +35,11 @@ def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
 
 def _written_s(member: Member, clues: Clues) -> float:
     """Whatever its host's clock says, a member is as new as each backup whose revision it has reached."""
-    reached = (
-        backup.taken_at_s
-        for backup in clues.backups.values()
-        if isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision
-    )
-    return max((member.written_s, *reached))
+    written_s: float = member.written_s
+    for backup in clues.backups.values():
+        if isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision:
+            written_s = max(written_s, backup.taken_at_s)
+    return written_s
 
 
 def copy_sources(clues: Clues) -> Iterator[Source]:
@@ -52,10 +51,11 @@ def copy_sources(clues: Clues) -> Iterator[Source]:
 
 
 def backup_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
+    has_quorum = any(member.serves for member in members)
     for address, backup in clues.backups.items():
         until_s = _wal_until(clues, members, backup.taken_at_s, is_archived=backup.has_wal_base)
         is_ours = is_our_backup(clues, backup)
-        if is_ours and not any(member.serves for member in members) and _may_be_of_emptied_cluster(clues, backup):
+        if is_ours and not has_quorum and _may_be_of_emptied_cluster(clues, backup):
             is_ours = None
         source = Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
         etcd_version = backup.metadata.etcd_version if backup.metadata else ""
@@ -76,8 +76,8 @@ def _may_be_of_emptied_cluster(clues: Clues, backup: StoredBackup) -> bool:
     """Return whether the backup's data has only lately taken the place of other data: a schedule goes on regardless."""
     uid = cluster_uid(backup.metadata)
     ours = [other for other in clues.backups.values() if is_our_backup(clues, other)]
-    alike = (other.taken_at_s for other in ours if uid and cluster_uid(other.metadata) == uid)
-    first_s = min(alike, default=backup.taken_at_s)
+    alike = (other.taken_at_s for other in ours if cluster_uid(other.metadata) == uid)
+    first_s = min(alike, default=backup.taken_at_s) if uid else backup.taken_at_s
     recent = (other for other in ours if backup.taken_at_s - NEW_CLUSTER_S < other.taken_at_s < first_s)
     return any(has_replaced(backup.metadata, other.metadata) for other in recent)
 
@@ -95,22 +95,24 @@ def named_source(clues: Clues, members: Sequence[Member]) -> Source | None:
 def is_our_backup(clues: Clues, backup: StoredBackup) -> Answer:
     """Trust the cluster's name in a backup, unless another CA shows that the cluster was installed anew."""
     recorded = backup.metadata.shared_files if backup.metadata else {}
-    matches = [
-        recorded[facts.api.client_ca] == facts.member.trust.files[facts.api.client_ca]
-        for facts in clues.facts.values()
-        if facts.api.client_ca in recorded and facts.api.client_ca in facts.member.trust.files
-    ]
+    matches = []
+    for facts in clues.facts.values():
+        path = facts.api.client_ca
+        if path in recorded and path in facts.member.trust.files:
+            matches.append(recorded[path] == facts.member.trust.files[path])
     return any(matches) or not matches
 
 
 def _wals(clues: Clues, members: Sequence[Member]) -> list[WalFiles]:
     found = (clues.etcd_symptoms(member.host) for member in members if member.data is not Data.FOREIGN)
-    return [symptoms.wal for symptoms in found if symptoms and symptoms.wal]
+    return [symptoms.wal for symptoms in filter(None, found) if symptoms.wal]
 
 
 def _wal_until(clues: Clues, members: Sequence[Member], taken_s: float, *, is_archived: bool) -> float:
     """Return how far the WALs can continue a backup; 0 if they begin after it. The replay checks this exactly."""
     if any(member.serves for member in members):
         return 0  # these WALs lead to the very state that is to be replaced
-    ends = [wal.written_s for wal in _wals(clues, members) if is_archived or wal.begun_s <= taken_s]
-    return max(ends, default=taken_s if is_archived else 0)
+    wals = _wals(clues, members)
+    if is_archived:
+        return max((wal.written_s for wal in wals), default=taken_s)
+    return max((wal.written_s for wal in wals if wal.begun_s <= taken_s), default=0)

@@ -45,13 +45,12 @@ def is_established(live: LiveMember, now_s: float) -> bool:
 
 def suspect_new_clusters(roster: Roster, now_s: float) -> Iterator[NewClusterSuspicion]:
     """Yield the suspicions to test for each member whose cluster has fewer members than there are masters."""
-    configured_count = len(roster.hosts) - len(roster.unconfigured)
     for side in roster.sides:
         others = [facts for name, facts in roster.masters.items() if name not in side.masters]
         # The members of a side have the same data, so it is enough that one of them has reported the UID.
         views = (facts.member.live for facts in side.masters.values())
         live = next(filter(_has_valid_uid, views), None)
-        if live is None or len(live.members) >= configured_count:
+        if live is None or len(live.members) >= len(roster.configured):
             continue
         if is_established(live, now_s) and roster.is_majority(side.masters):
             continue

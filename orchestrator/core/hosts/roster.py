@@ -92,7 +92,7 @@ class Roster:
     @property
     def down(self) -> list[str]:
         """The masters whose members are configured, but do not respond."""
-        silent = [name for name, facts in self.masters.items() if facts.member.config and not facts.member.live]
+        silent = [name for name in self.configured if not self.facts[name].member.live]
         return [name for name in silent if name not in self.started_anew]
 
     @property
@@ -100,7 +100,8 @@ class Roster:
         """The masters that are down, and have the data of a member that the cluster does not list."""
         if self.view is None:
             return []
-        return [name for name in self.down if name not in self.keys and self.facts[name].volume.members_on_disk]
+        unlisted = (name for name in self.down if name not in self.keys)
+        return [name for name in unlisted if self.facts[name].volume.members_on_disk]
 
     @cached_property
     def keys(self) -> dict[str, str]:
@@ -147,21 +148,26 @@ class Roster:
         silent = []
         for host in self.unconfigured:
             free = (key for key in view.members if key not in hosts_by_key)
-            if key := next((key for key in free if self._is_known_as(host, key, view)), None):
-                hosts_by_key[key] = host.name
+            known = [key for key in free if self._is_known_as(host, key, view)]
+            if known:
+                hosts_by_key[known[0]] = host.name
             elif host.name not in self.facts:
                 silent.append(host.name)
         # Behind a NAT gateway, a silent host shares no name with its member. Then only the numbers can be compared.
-        unclaimed = [key for key in view.members if key not in hosts_by_key and not self.is_gone(key, view)]
+        free = (key for key in view.members if key not in hosts_by_key)
+        unclaimed = [key for key in free if not self.is_gone(key, view)]
         if len(unclaimed) == len(silent):
             hosts_by_key.update(zip(unclaimed, silent, strict=True))
         return {name: key for key, name in hosts_by_key.items()}
 
     @property
+    def configured(self) -> list[str]:
+        return [name for name, facts in self.masters.items() if facts.member.config]
+
+    @property
     def unconfigured(self) -> list[Host]:
         """The masters that are silent or have no settings, and so cannot say which member is theirs."""
-        configured = {name for name, facts in self.masters.items() if facts.member.config}
-        return [host for host in self.hosts if host.name not in configured]
+        return [host for host in self.hosts if host.name not in self.configured]
 
     def is_gone(self, key: str, view: LiveMember) -> bool:
         return not {key, *view.members[key]}.isdisjoint(self.inventory.gone)
@@ -179,7 +185,8 @@ class Roster:
 
     def _weight(self, side: Side) -> tuple[bool, bool, int, int]:
         serves_on_most = side.view.has_quorum and self.is_majority(side.masters)
-        others = (facts for name, facts in self.masters.items() if facts.member.live and name not in side.masters)
+        running = (facts for facts in self.masters.values() if facts.member.live)
+        others = (facts for facts in running if facts.host not in side.masters)
         return serves_on_most, side.supersedes(others), len(side.view.members), len(side.masters)
 
     def _has_clear_majority(self) -> bool:
@@ -202,7 +209,8 @@ def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:
     for name, facts in sorted(masters.items(), key=lambda item: not item[1].member.has_quorum):
         if (live := facts.member.live) is None:
             continue
-        if own := next((side for side in sides if side.includes(facts, live)), None):
+        own = next((side for side in sides if side.includes(facts, live)), None)
+        if own:
             own.masters[name] = facts
         else:
             sides.append(Side(live, {name: facts}))

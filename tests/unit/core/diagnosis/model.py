@@ -94,7 +94,7 @@ def _is_possible(world):
         return False  # only a majority can show that
     if world.has("emptied") and (world.has(*ALONE) or not world.serving):
         return False
-    if world.masters == ("cut off",):
+    if world.has("cut off") and (len(world.voters) == 1 or world.has("links untried")):
         return False
     return bool(set(world.masters) - {"learner", "removed", "reinstalled"})
 
@@ -108,7 +108,7 @@ def as_it_appears(world):
     if len(alone) != 1 or traces:
         return world
     if not world.has("forced"):
-        world = world.adding("emptied")
+        world = world.adding("emptied").adding("another CA")
     return world.without("stranger").removing(world.kinds).healing(alone)
 
 

@@ -98,8 +98,12 @@ def at_rest(count, host, kind="well", is_expired=False, is_claimed=False):
         return altered(HostFacts(host, facts.machine, faults=(fault,)), claim=claim)
     hashes = {CA: host if kind == "reinstalled" else "ours"}
     expired = (Certificate("/peer.crt", "expired", "Jan 1", frozenset()),) if is_expired else ()
+    urls = {f"etcd{index}": f"https://{each.address}:2380" for index, each in enumerate(inventory(count).masters)}
+    etcd = facts.member.config
     return altered(
         facts,
+        config=replace(etcd, peer_url=urls[etcd.member], initial_cluster=urls),
+        resolves={},
         api=ApiServerFacts(client_ca=CA),
         pods=tuple(replace(pod, flags=(("client-ca-file", CA),)) for pod in PODS),
         needs=StartRequirements(hashes=hashes),

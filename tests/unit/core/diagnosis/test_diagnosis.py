@@ -190,6 +190,11 @@ def test_new_installation_is_not_a_loss():
     assert "only 4m old" in sentence
 
 
+def test_member_whose_wal_is_gone_is_backed_up_at_once():
+    facts = masters(1, quorum=True)
+    assert "Do not restart etcd" in diagnosis(facts, vitals=vitals(facts, has_wal=False))[0]
+
+
 def test_member_whose_files_are_gone_is_backed_up_at_once():
     facts = {name: altered(found, members_on_disk=()) for name, found in masters(1, quorum=True).items()}
     sentence, command, _ = diagnosis(facts)

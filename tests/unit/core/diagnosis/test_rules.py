@@ -134,6 +134,8 @@ def newest_own_data_wins(world, verdict):
     else:
         assert world.serving or not world.has("well", "unexplained", *REPAIRABLE)
         own = ["backup"] if world.has("emptied") else ["backup", "fresh backup"]
+        if world.has("another CA"):
+            own = []
         if world.has("damaged", "removed", "emptied"):  # only then are copies looked for
             own += ["old copy", "new copy"]
         assert source.address.rpartition("/")[2] == min(filter(world.has, own), key=AGES_S.get)
@@ -150,6 +152,6 @@ def only_the_operator_can_answer(world, verdict):
         Question.DOES_THE_REST_WORK: UNKNOWNS,
     }
     if verdict.step is Question.WHERE_IS_A_BACKUP:
-        assert not world.has("backup")
+        assert world.has("another CA") or not world.has("backup")
     else:
         assert world.has(*reasons[verdict.step])

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.diagnosis.advice import diagnose
@@ -12,6 +14,8 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from tests.support.builders import altered, masters, roster
 from tests.support.clues import NOW_S, clues
+from tests.unit.core.diagnosis.model import world_of
+from tests.unit.core.diagnosis.observed import raw_facts
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 
@@ -72,3 +76,28 @@ def test_join_is_suggested_if_the_other_members_are_healthy() -> None:
     findings = {finding.name: finding for finding in check_quorum(roster(facts), restores=False)}
     assert set(findings) == {"new-cluster", "quorum-healthy"}
     assert diagnose(clues(facts)).verdict == Verdict(Remedy.JOIN, ("master-1",))
+
+
+def aged(facts, age_s):
+    return altered(facts, live=replace(facts.member.live, kube_system_created_s=NOW_S - age_s if age_s else 0))
+
+
+@pytest.mark.parametrize("age_s", [90 * 86400, 3600, None])
+def test_reinstalled_master_does_not_make_the_others_look_new(age_s):
+    facts = raw_facts(world_of(("reinstalled", "well", "well")))
+    facts |= {name: aged(facts[name], age_s) for name in ("master-2", "master-3")}
+    found = roster(marked(facts))
+    assert found.started_anew == ["master-1"]
+    assert list(found.serving) == ["master-2", "master-3"]
+    assert not found.rivals()
+
+
+@pytest.mark.parametrize(
+    ("age_s", "is_new", "has_rivals"), [(90 * 86400, False, False), (3600, False, True), (30, True, False)]
+)
+def test_majority_outvotes_another_clusters_stopped_member_only_if_it_is_old(age_s, is_new, has_rivals):
+    facts = raw_facts(world_of(("removed", "well", "well")))
+    facts |= {name: aged(facts[name], age_s) for name in ("master-2", "master-3")}
+    found = roster(marked(facts))
+    assert bool(found.started_anew) == is_new
+    assert bool(found.rivals()) == has_rivals
