@@ -11,7 +11,7 @@ from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
-from orchestrator.core.hosts.symptoms import WalFiles
+from orchestrator.core.hosts.symptoms import Symptoms, WalFiles
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 
 
@@ -105,7 +105,16 @@ def is_our_backup(clues: Clues, backup: StoredBackup) -> Answer:
 
 def _wals(clues: Clues, members: Sequence[Member]) -> list[WalFiles]:
     found = (clues.etcd_symptoms(member.host) for member in members if member.data is not Data.FOREIGN)
-    return [symptoms.wal for symptoms in filter(None, found) if symptoms.wal]
+    usable = (symptoms for symptoms in filter(None, found) if not _has_lost_wal(symptoms))
+    return [symptoms.wal for symptoms in usable if symptoms.wal]
+
+
+def _has_lost_wal(symptoms: Symptoms) -> bool:
+    """Return whether the WAL ends before the intact database. It then continues nothing, however new its files are."""
+    reading = symptoms.reading
+    if reading is None or reading.database_damage or reading.wal_damage:
+        return False
+    return reading.wal_index < reading.applied_index
 
 
 def _wal_until(clues: Clues, members: Sequence[Member], taken_s: float, *, is_archived: bool) -> float:

@@ -14,7 +14,7 @@ from orchestrator.core.diagnosis.findings import cause_findings, verdict_finding
 from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import read_symptoms
+from orchestrator.core.hosts.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import HashKv, ResponseError
@@ -193,6 +193,15 @@ def test_new_installation_is_not_a_loss():
 def test_member_whose_wal_is_gone_is_backed_up_at_once():
     facts = masters(1, quorum=True)
     assert "Do not restart etcd" in diagnosis(facts, vitals=vitals(facts, has_wal=False))[0]
+
+
+def test_wal_that_was_begun_again_continues_no_backup():
+    facts = {"master-1": altered(without_quorum(1)["master-1"], data_written_s=NOW_S - 60)}
+    found = Symptoms(
+        has_database=True, wal=WalFiles(True, 0, NOW_S), reading=FileReading(applied_index=90, wal_index=4)
+    )
+    symptoms = {("master-1", ControlPlaneComponent.ETCD): found}
+    assert diagnosis(facts, symptoms=symptoms, backups={BACKUP: backup()})[1].endswith("--salvage")
 
 
 def test_member_whose_files_are_gone_is_backed_up_at_once():
