@@ -4,7 +4,7 @@
 # to run a second cluster next to the default.
 REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
-.PHONY: real-up real-down real-chaos
+.PHONY: real-up real-down real-chaos real-soak
 real-up real-down: $(VENV_READY)
 	@$(REAL_CHOICE) .venv/bin/python -m tests.e2e.real $(@:real-%=%)
 
@@ -13,3 +13,9 @@ real-chaos: RUNS = 30
 real-chaos: SEED = 1
 real-chaos: $(VENV_READY)
 	@KUBERNETES=$(KUBERNETES) ETCD=$(ETCD) RUNS=$(RUNS) SEED=$(SEED) .venv/bin/python -m tests.e2e.real.chaos
+
+# Runs `check` on generated faults in the control plane's files and flags, one for each seed from SEED on.
+real-soak: RUNS = 30
+real-soak: SEED = 1
+real-soak: $(VENV_READY)
+	@LAYOUT=kubeadm KUBERNETES=$(KUBERNETES) ETCD=$(ETCD) RUNS=$(RUNS) SEED=$(SEED) .venv/bin/python -m tests.e2e.real.soak
