@@ -63,10 +63,12 @@ def object_bytes(api_version: str, kind: str, namespace: str, name: str, uid: st
     return _stored(api_version, kind, _metadata(name, namespace, uid))
 
 
-def pod_bytes(component: str, node: str, tag: str, *, is_mirror: bool = True) -> bytes:
+def pod_bytes(component: str, node: str, tag: str, *, is_mirror: bool = True, seen: str = "") -> bytes:
     metadata = _text(1, f"{component}-{node}") + _text(3, "kube-system")
     if is_mirror:
         metadata += _message(12, _text(1, "kubernetes.io/config.mirror") + _text(2, "1"))
+    if seen:
+        metadata += _message(12, _text(1, "kubernetes.io/config.seen") + _text(2, seen))
     container = _text(1, component) + _text(2, f"{component}:{tag}") + _text(3, component)
     spec = _message(2, container) + _text(10, node) + _text(19, "default-scheduler")
     return _stored("v1", "Pod", _message(1, metadata) + _message(2, spec))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.app.check.diagnosis import examine_and_compare, first_clues, investigate
 from orchestrator.app.session import checking
@@ -11,9 +11,11 @@ from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.checks.backup_metadata import check_wal_archives
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.findings import cause_findings
+from orchestrator.core.diagnosis.verdict import is_healthy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import sort_findings
 from orchestrator.core.model.outcome import Failure
@@ -58,7 +60,15 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     findings += await report_full_database(cluster, clues.roster.serving)
     if any(facts.wal_archivers.strip() for facts in clues.facts.values()):
         findings += tuple(check_wal_archives(cluster.inventory, clues.facts))
-    diagnosis = diagnose(await investigate(cluster, clues), findings)
+    configured = max((vitals.configured_version for vitals in clues.vitals.values()), default="")
+    findings += (*check_agreement(cluster.inventory, clues.facts), *check_configured_version(configured, clues.facts))
+    clues = await investigate(cluster, clues)
+    diagnosis = diagnose(clues, findings)
+    if not is_healthy(diagnosis.state):
+        from orchestrator.app.check.evidence import gather_evidence
+
+        evidence = await gather_evidence(session, clues, diagnosis, scan.settings if scan else None)
+        diagnosis = replace(diagnosis, evidence=evidence)
     return CheckResult(
         (*cause_findings(diagnosis.state), *sort_findings(findings)),
         (*observation.facts_by_host, *observation.unreachable),

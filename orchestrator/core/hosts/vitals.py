@@ -10,7 +10,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.api_trial import ApiTrial, read_api_trial, trial_values
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, printed_version
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.hosts.queries import client_values, parse_http
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
@@ -57,6 +57,7 @@ class Vitals:
         processes: The components of Kubernetes that run on the host.
         has_wal: Whether the running member's WAL is still on its disk.
         sync_s: How long etcd waits for each sync of its WAL at present; 0 if nothing suggests that it is slow.
+        configured_version: The version of Kubernetes in the ConfigMap kubeadm-config.
     """
 
     peers: Mapping[str, bool] = field(default_factory=dict)
@@ -70,6 +71,7 @@ class Vitals:
     processes: frozenset[str] = frozenset()
     has_wal: bool | None = None
     sync_s: float = 0
+    configured_version: str = ""
 
 
 def vitals_query(
@@ -100,6 +102,7 @@ def read_vitals(facts: Mapping[str, str]) -> Vitals:
         peers=peers,
         is_api_ready=response == "ok" if "api_readiness" in facts else None,
         api_response=response,
+        configured_version=_configured_version(facts.get("kubeadm_config", "")),
         api=read_api_trial(facts),
         processes=processes,
         has_wal={"yes": True, "no": False}.get(facts.get("has_wal", "").strip()),
@@ -125,6 +128,14 @@ def _mean_sync_s(text: str) -> float:
     syncs, slow, total_ms = (to_int(after[:20]) - to_int(before[:20]) for before, after in zip(*samples, strict=True))
     mean_s = total_ms / 1000 / max(syncs, 1)
     return mean_s if slow >= _MIN_SLOW_SYNCS or mean_s >= _STALL_S else 0
+
+
+def _configured_version(response: str) -> str:
+    with suppress(ResponseError):
+        for pair in parse_range(parse_http(response).body).kvs:
+            rest = pair.value.decode(errors="replace").partition("\nkubernetesVersion:")[2]
+            return printed_version(rest.partition("\n")[0])
+    return ""
 
 
 def _rows(text: str, width: int) -> list[list[str]]:

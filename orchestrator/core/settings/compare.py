@@ -45,6 +45,13 @@ def compare(first: Settings, second: Settings) -> Comparison:
     return Comparison(tuple(differences), tuple(uncompared))
 
 
+def compare_over_time(first: Settings, second: Settings) -> Iterator[Difference]:
+    """Yield how the programs and flags of one master differ at two times. Its own names count too."""
+    for component in COMPONENTS:
+        yield from _compare_programs(component, first, second)
+        yield from _unequal_flags(component, first, second)
+
+
 def _compare_programs(component: str, first: Settings, second: Settings) -> Iterator[Difference]:
     one = first.component(component)
     other = second.component(component)
@@ -63,6 +70,16 @@ def _known_to_differ(one: object, other: object) -> bool:
 
 
 def _compare_flags(component: str, first: Settings, second: Settings) -> Iterator[Difference]:
+    for difference in _unequal_flags(component, first, second):
+        flag = difference.flag
+        items = _items(flag, first.component(component).values(flag), own_names(first))
+        other_items = _items(flag, second.component(component).values(flag), own_names(second))
+        differs_only_in_names = bool(items) and items == other_items
+        if not (is_own_flag(component, flag) or differs_only_in_names):
+            yield difference
+
+
+def _unequal_flags(component: str, first: Settings, second: Settings) -> Iterator[Difference]:
     one = first.component(component)
     other = second.component(component)
     if one.flags is None or other.flags is None:
@@ -70,9 +87,7 @@ def _compare_flags(component: str, first: Settings, second: Settings) -> Iterato
     for flag in sorted({name for name, _ in (*one.flags, *other.flags)}):
         values = one.values(flag)
         other_values = other.values(flag)
-        if is_own_flag(component, flag) or _items(flag, values, []) == _items(flag, other_values, []):
-            continue
-        if _items(flag, values, own_names(first)) == _items(flag, other_values, own_names(second)):
+        if _items(flag, values, []) == _items(flag, other_values, []):
             continue
         yield Difference(
             component=component,

@@ -6,7 +6,9 @@ Source: the command line references of Kubernetes and etcd, and kubeadm's app/ph
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
+from orchestrator.core.hosts.flags import names_input_file
 from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, Settings
 
 _OWN_FLAGS = {
@@ -20,6 +22,14 @@ _OWN_FILE_FLAG = re.compile(
     r"|.*kubeconfig|config-file"
 )
 _NAMING_FLAGS = ((API_SERVER, "advertise-address"), (ETCD, "name"), (KUBELET, "hostname-override"))
+_ADDRESS_FLAGS = (
+    (API_SERVER, "bind-address"),
+    (ETCD, "listen-client-urls"),
+    (ETCD, "listen-peer-urls"),
+    (ETCD, "advertise-client-urls"),
+    (ETCD, "initial-advertise-peer-urls"),
+    (KUBELET, "node-ip"),
+)
 _SHARED_NAMES = frozenset(("", "localhost", "127.0.0.1", "::1", "0.0.0.0", "::"))  # noqa: S104 - only compared with
 _URL_HOST = re.compile(r"//(?:\[([^\]]*)\]|([^:/,]*))")
 _PLACEHOLDER = "\0"
@@ -33,6 +43,19 @@ def is_own_flag(component: str, flag: str) -> bool:
 def names_own_file(component: str, flag: str) -> bool:
     """Return whether each master has its own content in the flag's file, as it has in a serving certificate."""
     return component == KUBELET or _OWN_FILE_FLAG.fullmatch(flag) is not None
+
+
+def own_files(settings: Settings) -> set[str]:
+    """Return the paths of a master's own certificates, keys and kubeconfigs."""
+    flags = [pair for component in settings.components.values() for pair in component.flags or ()]
+    return {value for flag, value in flags if names_input_file(flag, value) and _OWN_FILE_FLAG.fullmatch(flag)}
+
+
+def identifying_flags(settings: Settings) -> Iterator[tuple[str, str, str]]:
+    """Yield the component, name and value of each flag that must not name another master."""
+    for component, flag in (*_NAMING_FLAGS, *_ADDRESS_FLAGS):
+        for value in settings.component(component).values(flag):
+            yield component, flag, value
 
 
 def own_names(settings: Settings) -> list[str]:

@@ -35,8 +35,8 @@ try_peer() { # URL ADDRESS EXPECTED: prints `yes URL` or `no URL`, or nothing if
         if accepts_connection "$2" "${1##*:}"; then echo "yes $1"; else echo "no $1"; fi
     fi
 }
-read_lease() { # NAME
-    key=$(printf '%s/leases/kube-system/%s' "$prefix" "$1" | base64 | tr -d '\n')
+read_object() { # KEY
+    key=$(printf '%s/%s' "$prefix" "$1" | base64 | tr -d '\n')
     query_client POST /v3/kv/range "{\"key\":\"$key\",\"serializable\":true}"
 }
 has_wal() {
@@ -51,8 +51,9 @@ etcd_facts() {
     if [ -n "$wal" ] && [ -n "$port" ]; then fact sync_times sync_times; fi
     if [ -n "$prefix" ]; then
         fact leases_read_at date +%s
-        fact controller_manager_lease read_lease kube-controller-manager
-        fact scheduler_lease read_lease kube-scheduler
+        fact controller_manager_lease read_object leases/kube-system/kube-controller-manager
+        fact scheduler_lease read_object leases/kube-system/kube-scheduler
+        fact kubeadm_config read_object configmaps/kube-system/kubeadm-config
     fi
     if [ -n "$member" ]; then find_etcdctls "$member" | head -n 1 | fact etcdctl; fi
 }

@@ -1,0 +1,115 @@
+"""Gather the evidence for a cluster in which something is broken. This changes nothing on the hosts."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import replace
+
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.check.diagnosis import ask, find_backups
+from orchestrator.app.replay.changes import WalWrites, infer_writes
+from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_settings import SettingsReader
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.evidence import queries
+from orchestrator.core.diagnosis.evidence.changes import find_actions
+from orchestrator.core.diagnosis.evidence.ranking import weigh_evidence
+from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Traces
+from orchestrator.core.diagnosis.state import Evidence
+from orchestrator.core.hosts.file_states import read_file_states
+from orchestrator.core.hosts.stored_pods import read_stored_pods
+from orchestrator.core.replay.actions import ActionFinder
+from orchestrator.core.replay.changes import key_filter
+from orchestrator.core.replay.edits import ObjectReader, find_edits
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.errors import OrchestratorError
+from orchestrator.kubernetes.fields import without_keys
+
+_PATIENCE_S = 20
+"""How long the verdict waits for the WAL, and for a backup."""
+_ACTION_WINDOWS_S = (3600, 24 * 3600)
+"""The WAL is read further back only if nobody has done anything lately."""
+_MAX_BACKUP_BYTES = 256 << 20
+
+
+async def gather_evidence(
+    session: Session, clues: Clues, diagnosis: Diagnosis, named: SnapshotSettings | None
+) -> tuple[Evidence, ...]:
+    """``named`` has the settings of the operator's `--snapshot`."""
+    traces = Traces(clues, diagnosis.state, backup=named)
+    if clues.open_run or not traces.suffering:
+        return ()
+    cluster = await session.cluster(needs=())
+    cluster.reporter.note("looking for what differs and what has changed")
+    files, mirrored = await asyncio.gather(
+        ask(cluster, queries.file_queries(traces), read_file_states),
+        ask(cluster, queries.mirror_queries(traces), read_mirrored_pods),
+    )
+    traces = replace(traces, files=files, mirrored=mirrored)
+    has_cause = queries.has_proven_cause(diagnosis.state, diagnosis.verdict)
+    if not has_cause and queries.needs_backup(traces):
+        traces = await _with_backup(traces, session)
+    if not has_cause and queries.needs_actions(traces):
+        traces = await _with_actions(traces, session)
+    return weigh_evidence(traces, diagnosis.text, has_cause=has_cause)
+
+
+def read_mirrored_pods(facts: Mapping[str, str]) -> list[MirroredPod]:
+    mirrored = []
+    for stored in read_stored_pods(facts):
+        reader = SettingsReader()
+        reader.add_value(stored.key, stored.value)
+        for (pod,) in reader.result().pods.values():
+            mirrored.append(MirroredPod(stored.seen_s, pod))
+    return mirrored
+
+
+async def _with_backup(traces: Traces, session: Session) -> Traces:
+    backups = traces.clues.backups or await find_backups(await session.cluster(needs=()))
+    if not backups:
+        return traces
+    address = max(backups, key=lambda address: backups[address].taken_at_s)
+    unread = traces.with_gap(f"The newest backup was not compared; for that, add --snapshot {address}.")
+    if backups[address].size_bytes > _MAX_BACKUP_BYTES or address.endswith(".age"):
+        return unread
+    reader = SettingsReader()
+    try:
+        async with asyncio.timeout(_PATIENCE_S):
+            source = await load_snapshot(SnapshotRequest.parse(address, None), session)
+        open_snapshot(source.path, reader)
+    except TimeoutError:
+        return unread
+    except OrchestratorError as error:
+        return traces.with_gap(f"The newest backup was not compared: {error.message}.")
+    return replace(traces, backup=reader.result())
+
+
+async def _with_actions(traces: Traces, session: Session) -> Traces:
+    try:
+        async with asyncio.timeout(_PATIENCE_S):
+            return replace(traces, actions=await _read_actions(session, traces.clues.now_s))
+    except TimeoutError:
+        return traces.with_gap("The WAL took too long to read; `changes` lists what people have last done.")
+    except OrchestratorError as error:
+        return traces.with_gap(f"What people have last done is not known: {error.message}.")
+
+
+async def _read_actions(session: Session, now_s: float) -> list[Lead]:
+    """Unlike `changes`, take no snapshot for the earlier values: the cluster is already in trouble."""
+    wal = await open_wal((), None, session.reporter, await session.cluster(needs=()))
+    for window_s in _ACTION_WINDOWS_S:
+        async with infer_writes(wal, key_filter(), session.new_spool(), now_s - window_s) as writes:
+            if actions := await asyncio.to_thread(_actions_in, writes, now_s):
+                return actions
+    return []
+
+
+def _actions_in(writes: WalWrites, now_s: float) -> list[Lead]:
+    earlier = {key: value for key, value in writes.earlier.items() if value}
+    edits = find_edits(writes.log.writes(), writes.prefix, ObjectReader(read_schema(), without_keys), earlier)
+    return find_actions(ActionFinder().add_all(edits).actions, now_s)

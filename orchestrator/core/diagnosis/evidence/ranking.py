@@ -1,0 +1,92 @@
+"""Choose the most telling leads, few enough for one screen, and word them."""
+
+from __future__ import annotations
+
+import math
+import posixpath
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from orchestrator.core.diagnosis.evidence.changes import find_host_changes
+from orchestrator.core.diagnosis.evidence.differences import find_differences
+from orchestrator.core.diagnosis.evidence.traces import Lead, Rank, Traces
+from orchestrator.core.diagnosis.state import Evidence
+from orchestrator.core.text import format_duration, join_names, pluralize, printable
+
+_MAX_LEADS = 4
+_MAX_OF_ONE_RANK = 3
+_MAX_OF_ONE_FILE = 2
+_MAX_BESIDE_CAUSE = 2
+_DAY_S = 24 * 3600
+
+
+def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Evidence, ...]:
+    """Return the evidence, the most telling first. ``said`` is what the diagnosis says, which is not repeated.
+
+    A proven cause, such as an unusable certificate, seldom says which file or flag it is. So it gets a few leads too.
+    """
+    groups = _merge_hosts(sorted(_all_leads(traces), key=lambda lead: (lead.rank, lead.age_s)))
+    if has_cause:
+        recent = [group for group in groups if group[0].rank <= Rank.CHANGE]
+        return tuple(map(_word, recent[:_MAX_BESIDE_CAUSE]))
+    chosen = _varied(groups)[:_MAX_LEADS]
+    complaints = _merge_hosts(_complaints(traces, said))[:1]
+    return (*map(_word, chosen + complaints), *map(Evidence, traces.gaps))
+
+
+def _all_leads(traces: Traces) -> Iterator[Lead]:
+    for host in traces.suffering:
+        differences = find_differences(host, traces)
+        described = {lead.path for lead in differences if lead.path}
+        described |= set(map(posixpath.dirname, described))
+        yield from differences
+        yield from (lead for lead in find_host_changes(host, traces) if lead.path not in described)
+    yield from traces.actions
+
+
+def _complaints(traces: Traces, said: str) -> Iterator[Lead]:
+    for (host, component), symptoms in traces.clues.symptoms.items():
+        message = symptoms.log.fatal or next(iter(symptoms.log.complaints), None)
+        if message and message in said:
+            return
+        if message:
+            yield Lead(Rank.COMPLAINT, host, f'{component} last complained: "{message}"')
+
+
+def _merge_hosts(leads: Iterable[Lead]) -> list[list[Lead]]:
+    groups: dict[str, list[Lead]] = {}
+    for lead in leads:
+        groups.setdefault(lead.what, []).append(lead)
+    return list(groups.values())
+
+
+def _varied(groups: Iterable[list[Lead]]) -> list[list[Lead]]:
+    """Keep one rank or one file from filling the screen, as the flags of a truncated manifest would."""
+    ranks = Counter[Rank]()
+    files = Counter[str]()
+    kept = []
+    for group in groups:
+        lead = group[0]
+        file = lead.path or lead.what
+        if ranks[lead.rank] < _MAX_OF_ONE_RANK and files[file] < _MAX_OF_ONE_FILE:
+            ranks[lead.rank] += 1
+            files[file] += 1
+            kept.append(group)
+    return kept
+
+
+def _word(group: list[Lead]) -> Evidence:
+    lead = group[0]
+    place = f"On {join_names(sorted({each.host for each in group}))}" if lead.host else "In the cluster"
+    return Evidence(printable(f"{place}, {lead.what}{_when(lead)}. {lead.advice}".strip()), lead.undo)
+
+
+def _when(lead: Lead) -> str:
+    if math.isinf(lead.age_s):
+        return ""
+    age = format_duration(lead.age_s) if lead.age_s < 2 * _DAY_S else pluralize(int(lead.age_s // _DAY_S), "day")
+    if lead.rank in (Rank.CHANGE, Rank.WORKLOAD_CHANGE):
+        return f" {age} ago"
+    if lead.path in lead.what:
+        return f" (changed {age} ago)"
+    return f" ({lead.path} changed {age} ago)"

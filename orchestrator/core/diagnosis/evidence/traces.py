@@ -1,0 +1,139 @@
+"""What is gathered for the evidence, and the leads that are found in it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import IntEnum, auto
+from functools import cached_property
+from typing import NamedTuple
+
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.state import ClusterState, Weight
+from orchestrator.core.hosts.file_states import FileStates
+from orchestrator.core.hosts.flags import input_files
+from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.settings.value import KUBELET, Settings, host_settings
+from orchestrator.errors import NextStep
+
+RECENT_S = 7 * 24 * 3600
+"""A changed file does no harm until its reader restarts, which may be days later."""
+
+
+class Rank(IntEnum):
+    """How telling a lead is, the most telling first."""
+
+    DIFFERENCE = auto()
+    CHANGE = auto()
+    OLD_DIFFERENCE = auto()  # the cluster has probably worked with it
+    WORKLOAD_CHANGE = auto()
+    COMPLAINT = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Lead:
+    """A candidate for the evidence.
+
+    Attributes:
+        what: A clause that does not name ``host``, so that equal leads of several hosts can be merged.
+        path: The file that it is about.
+        age_s: How long ago it came about; infinite if that is unknown.
+        advice: How to undo it, as a sentence, if no command does.
+        setting: Identifies the flag or version that it is about.
+    """
+
+    rank: Rank
+    host: str
+    what: str
+    path: str = ""
+    age_s: float = math.inf
+    advice: str = ""
+    undo: NextStep | None = None
+    setting: str = ""
+
+
+class MirroredPod(NamedTuple):
+    """``seen_s`` is when kubelet read the manifest, by the host's clock."""
+
+    seen_s: float
+    pod: StaticPod
+
+
+@dataclass(frozen=True)
+class Traces:
+    """The answers to the queries for evidence, by host.
+
+    Attributes:
+        mirrored: The last versions of each master's mirror pods, the oldest first.
+        backup: The settings in the named or the newest backup.
+        actions: What people have last done through the API.
+        gaps: A sentence for each source that could not be read.
+    """
+
+    clues: Clues
+    state: ClusterState
+    files: Mapping[str, FileStates] = field(default_factory=dict)
+    mirrored: Mapping[str, Sequence[MirroredPod]] = field(default_factory=dict)
+    backup: SnapshotSettings | None = None
+    actions: Sequence[Lead] = ()
+    gaps: Sequence[str] = ()
+
+    @cached_property
+    def settings(self) -> dict[str, Settings]:
+        """The settings of each host of the control plane that has answered, except for empty machines."""
+        names = [host.name for host in self.clues.inventory.hosts_to_stop]
+        examined = self.clues.facts.keys() - {member.host for member in self.state.members if member.is_empty}
+        return {name: host_settings(self.clues.facts[name]) for name in names if name in examined}
+
+    @cached_property
+    def suffering(self) -> list[str]:
+        broken = {service.host for service in self.state.services if service.works is False}
+        broken |= {member.host for member in self.state.members if member.fault or not member.serves}
+        if not broken:
+            harmful = [defect for defect in self.state.defects if defect.weight is not Weight.SUSPECT]
+            broken = {host for defect in harmful for host in defect.hosts}
+        return [host for host in self.settings if host in broken]
+
+    @property
+    def working(self) -> list[str]:
+        return [host for host in self.settings if host not in self.suffering]
+
+    def with_gap(self, sentence: str) -> Traces:
+        return replace(self, gaps=(*self.gaps, sentence))
+
+    def files_of(self, host: str) -> FileStates:
+        return self.files.get(host, FileStates())
+
+    def named_files(self, host: str) -> set[str]:
+        """Return the files that a host's flags name. kubelet's are left out: it needs one of them only to join."""
+        components = [component for name, component in self.settings[host].components.items() if name != KUBELET]
+        return {path for component in components for path in input_files(component.flags or ())}
+
+    def peers_of(self, host: str) -> list[str]:
+        """Return the other hosts with the same role."""
+        role = self.clues.inventory.host(host).role
+        alike = (name for name in self.settings if self.clues.inventory.host(name).role is role)
+        return [name for name in alike if name != host]
+
+    def reference_for(self, host: str) -> str | None:
+        """Return the peer to compare a host with: one that works, or else one that has been left alone for longer."""
+        candidates = sorted((host, *self.peers_of(host)))
+        best = max(candidates, key=lambda name: (name in self.working, self._untouched_s(name)))
+        return None if best == host else best
+
+    def _untouched_s(self, host: str) -> float:
+        states = self.files_of(host)
+        return min(map(states.age_s, states.files), default=math.inf)
+
+    def manifest_of(self, host: str, component: str) -> str:
+        """Return the path of a component's manifest, or an empty string if the host has none."""
+        return next((pod.path for pod in self.clues.facts[host].pods if pod.component == component), "")
+
+    def difference(self, host: str, what: str, path: str, advice: str = "") -> Lead:
+        """Return the lead for a difference, which is as old as the file that has it."""
+        states = self.files_of(host)
+        age_s = states.age_s(path)
+        is_old = path in states.files and age_s > RECENT_S
+        return Lead(Rank.OLD_DIFFERENCE if is_old else Rank.DIFFERENCE, host, what, path, age_s, advice)
