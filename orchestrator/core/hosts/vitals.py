@@ -54,7 +54,7 @@ class Vitals:
         leases: Whether each controller holds its lease.
         login_certificates: The certificate in the administrator's kubeconfig.
         etcdctl: The path of an etcdctl, if one was asked for.
-        processes: The components of Kubernetes that run on the host.
+        processes: The components of Kubernetes that run on the host, except controllers without a connection.
         has_wal: Whether the running member's WAL is still on its disk.
         sync_s: How long etcd waits for each sync of its WAL at present; 0 if nothing suggests that it is slow.
         configured_version: The version of Kubernetes in the ConfigMap kubeadm-config.
@@ -97,14 +97,13 @@ def read_vitals(facts: Mapping[str, str]) -> Vitals:
     now_s = to_int(facts.get("leases_read_at", ""))
     response = printable(facts.get("api_readiness", "")[:300]).strip()
     peers = {url: answer == "yes" for answer, url in _rows(facts.get("peer_ports", ""), 2)}
-    processes = frozenset(name for _, _, name in _rows(facts.get("processes", ""), 3))
     return Vitals(
         peers=peers,
         is_api_ready=response == "ok" if "api_readiness" in facts else None,
         api_response=response,
         configured_version=_configured_version(facts.get("kubeadm_config", "")),
         api=read_api_trial(facts),
-        processes=processes,
+        processes=frozenset(facts.get("processes", "")[:10_000].split()),
         has_wal={"yes": True, "no": False}.get(facts.get("has_wal", "").strip()),
         sync_s=_mean_sync_s(facts.get("sync_times", "")),
         endpoints=tuple(

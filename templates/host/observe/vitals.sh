@@ -71,6 +71,18 @@ try_endpoint() ( # KUBECONFIG: prints `yes` or `no`, the address of its only clu
     *) echo "yes $url $1" ;;
     esac
 )
+is_connected() { # PID: succeeds if one of its sockets is an established TCP connection, which has the state 01.
+    { ls -l "/proc/$1/fd" && cat /proc/net/tcp /proc/net/tcp6; } 2>/dev/null | awk '
+        /socket:/ { own[$NF] = 1 }
+        $4 == "01" && own["socket:[" $10 "]"] { found = 1; exit }
+        END { exit !found }'
+}
+connected_processes() { # Even a controller that waits for its lease stays connected to an API server.
+    control_plane_by_name | while read -r pid _ name; do
+        # The kernel's table can miss a line while it changes.
+        if [ "$name" = kube-apiserver ] || is_connected "$pid" || is_connected "$pid"; then echo "$name"; fi
+    done
+}
 login_facts() (
     log_in /run 2>/dev/null || exit 0
     try_api
@@ -79,7 +91,7 @@ endpoint_facts() {
     if [ "$ready" = ok ] || needs_login; then
         { try_endpoint "$kubeconfig" & try_endpoint "$kubelet_kubeconfig"; } | sort | fact endpoints
     fi
-    fact processes control_plane_by_name
+    fact processes connected_processes
 }
 api_facts() { # ADDRESS...
     [ -n "$port" ] || return 0
