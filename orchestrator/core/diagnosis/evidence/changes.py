@@ -16,8 +16,10 @@ from orchestrator.core.replay.edits import Edit
 from orchestrator.core.text import pluralize
 from orchestrator.errors import suggest_command
 
-_MAX_REPEATS = 4
-"""A tool that updates the same objects more often than this does routine work, such as a heartbeat."""
+_CONSULTED_RESOURCES = ("webhookconfigurations", "admissionpolic", "apiservices", "flowschemas", "prioritylevel")
+_JUST_NOW_S = 3600
+_MAX_REPEATS = 3
+"""A tool that writes the same objects more often than this does routine work, such as a heartbeat."""
 
 
 def find_host_changes(host: str, traces: Traces) -> Iterator[Lead]:
@@ -45,40 +47,41 @@ def _has_lost_file(directory: str, states: FileStates) -> bool:
 
 
 def find_actions(actions: Sequence[Action], now_s: float) -> list[Lead]:
-    """Return a lead for what each person or tool has done, the newest first."""
-    authored = [action for action in reversed(actions) if action.edits]
-    repeats = Counter(map(_signature, authored))
-    return [_action_lead(action, now_s) for action in authored if not _is_routine(action, repeats[_signature(action)])]
+    """Return a lead for the last thing that each person or tool has done to the same objects."""
+    series: dict[object, list[Action]] = {}
+    for action in actions:
+        if action.edits:
+            objects = frozenset(edit.key for edit in action.edits)
+            series.setdefault((action.author, objects), []).append(action)
+    return [_action_lead(alike[-1], now_s) for alike in series.values() if not _is_routine(alike)]
 
 
-def _signature(action: Action) -> tuple[object, ...]:
-    return action.author, frozenset(edit.key for edit in action.edits)
+def _is_routine(series: Sequence[Action]) -> bool:
+    writes = Counter(edit.key for action in series for edit in action.edits)
+    return min(writes.values()) > _MAX_REPEATS and not series[0].author.startswith("kubectl")
 
 
-def _is_routine(action: Action, repeats: int) -> bool:
-    if action.author.startswith("kubectl"):
-        return False
-    writes_per_object = len(action.edits) / len({edit.key for edit in action.edits})
-    only_updates = all(edit.verb is ChangeVerb.UPDATED for edit in action.edits)
-    return only_updates and repeats * writes_per_object > _MAX_REPEATS
-
-
-def _reach(edit: Edit) -> tuple[bool, bool]:
-    """Order edits by how much they can break: first what the API server consults on requests, then what all share."""
-    is_consulted = any(word in edit.key.resource for word in ("webhook", "admission", "apiservices", "flowschemas"))
-    return is_consulted, edit.key.namespace in ("", "kube-system")
+def _rank(edit: Edit, age_s: float) -> Rank:
+    """Rank an edit by how much it can break."""
+    is_consulted = any(word in edit.key.resource for word in _CONSULTED_RESOURCES)
+    if is_consulted and not edit.verb.is_deletion and age_s < _JUST_NOW_S:
+        return Rank.GATEKEEPER_CHANGE
+    # Without an author, it may be a controller that has only removed a field, such as a Node's taint.
+    may_be_automatic = edit.verb is ChangeVerb.UPDATED and not edit.author.name
+    if may_be_automatic or edit.key.namespace not in ("", "kube-system"):
+        return Rank.MINOR_CHANGE
+    return Rank.CHANGE
 
 
 def _action_lead(action: Action, now_s: float) -> Lead:
     first, last = action.span
-    main = max(action.edits, key=_reach)
+    age_s = max(0, now_s - last.write.time_s) if last.write.time_s else math.inf
+    main = min(action.edits, key=lambda edit: _rank(edit, age_s))
     verb = "deleted" if main.verb.is_deletion else main.verb
     what = f"{singular_name(main.key)} was {verb}"
     if action.author:
         what += f" by {action.author}"
     if others := len({edit.key for edit in action.edits}) - 1:
         what += f", along with {pluralize(others, 'other change')}"
-    rank = Rank.CHANGE if any(_reach(main)) else Rank.WORKLOAD_CHANGE
-    age_s = max(0, now_s - last.write.time_s) if last.write.time_s else math.inf
     undo = suggest_command("recover", undo=f"{first.revision}-{last.revision}") if first.revision else None
-    return Lead(rank, "", what, age_s=age_s, undo=undo)
+    return Lead(_rank(main, age_s), "", what, age_s=age_s, undo=undo)

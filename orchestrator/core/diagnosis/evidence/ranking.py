@@ -85,7 +85,7 @@ def _when(lead: Lead) -> str:
     if math.isinf(lead.age_s):
         return ""
     age = format_duration(lead.age_s) if lead.age_s < 2 * _DAY_S else pluralize(int(lead.age_s // _DAY_S), "day")
-    if lead.rank in (Rank.CHANGE, Rank.WORKLOAD_CHANGE):
+    if lead.rank not in (Rank.DIFFERENCE, Rank.OLD_DIFFERENCE):
         return f" {age} ago"
     if lead.path in lead.what:
         return f" (changed {age} ago)"

@@ -26,9 +26,10 @@ class Rank(IntEnum):
     """How telling a lead is, the most telling first."""
 
     DIFFERENCE = auto()
+    GATEKEEPER_CHANGE = auto()  # of what the API server consults on requests, such as a webhook
     CHANGE = auto()
     OLD_DIFFERENCE = auto()  # the cluster has probably worked with it
-    WORKLOAD_CHANGE = auto()
+    MINOR_CHANGE = auto()  # such as that of a workload
     COMPLAINT = auto()
 
 

@@ -147,7 +147,7 @@ def test_order_is_new_differences_then_changes_then_old_differences_then_the_com
     edit(traces, "master-2", "- --name", "- --debug\n    - --name", age_s=30 * 86400)
     change(traces, "master-2", CERTIFICATE, age_s=20)
     change(traces, "master-2", CONFIG, age_s=600)
-    actions = [Lead(Rank.WORKLOAD_CHANGE, "", "a pod", age_s=1), Lead(Rank.CHANGE, "", "a webhook", age_s=10)]
+    actions = [Lead(Rank.MINOR_CHANGE, "", "a pod", age_s=1), Lead(Rank.CHANGE, "", "a webhook", age_s=10)]
     expected = (CONFIG, "a webhook", CERTIFICATE, "--debug", "ouch")
     for words, sentence in zip(expected, shown(replace(traces, actions=actions)), strict=True):
         assert words in sentence

@@ -5,6 +5,7 @@ from base64 import b64encode
 
 import pytest
 
+from orchestrator.core.diagnosis.evidence.changes import find_actions
 from orchestrator.core.replay.actions import ActionFinder, listed_edits
 from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.edits import ObjectReader, find_edits
@@ -264,3 +265,18 @@ def test_deletion_of_an_unknown_value_is_not_left_to_controllers_for_its_kind_al
         cluster.delete(path)
     targets = cluster.undo_last().targets
     assert {key.name: one.is_direct for key, one in targets.items()} == {"bare": True, "db": False, "conf": True}
+
+
+def test_evidence_ranks_a_webhook_above_later_actions_and_omits_heartbeats():
+    cluster = Cluster()
+    for path in ("validatingwebhookconfigurations/gate", "deployments/pay/web", "clusterroles/view"):
+        cluster.put(path)
+        cluster.pause()
+    for beat in range(6):
+        cluster.put("configmaps/kube-system/status", "autoscaler", {"beat": str(beat)})
+        cluster.pause()
+    actions = cluster.found().actions
+    leads = sorted(find_actions(actions, actions[-1].span[1].write.time_s), key=lambda lead: lead.rank)
+    assert [lead.what.split()[1] for lead in leads] == ["gate", "view", "pay/web"]
+    revision = actions[0].span[0].revision
+    assert leads[0].undo.options == {"undo": f"{revision}-{revision}"}
