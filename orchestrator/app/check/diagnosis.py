@@ -82,6 +82,8 @@ async def investigate(cluster: Cluster, clues: Clues, *, reads_files: bool = Tru
     if clues.open_run:
         return clues
     if reads_files:
+        idle = await ask(cluster, inquiry.idle_member_queries(clues), read_symptoms)
+        clues = replace(clues, symptoms={**clues.symptoms, **idle})
         for host in inquiry.members_to_read(clues, assemble_state(clues)):
             clues = await _with_files_read(cluster, clues, host)
     state = assemble_state(clues)

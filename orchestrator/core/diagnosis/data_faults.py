@@ -23,8 +23,7 @@ def find_damage(subject: Subject) -> Cause | None:
         return _damaged_database(subject, reading.database_damage)
     if reading.wal_damage:
         return Cause(f"etcd's WAL is damaged ({reading.wal_damage})", outlook=Outlook.REJECTED)
-    # Without a WAL, etcd begins a new one. It then ignores every write, as one that its database has already applied.
-    if subject.symptoms.may_have_new_wal and reading.wal_index < reading.applied_index:
+    if subject.symptoms.has_new_wal:
         return _lost_wal(subject, f"was lost and begun again, after the database's entry {reading.applied_index}")
     return None
 

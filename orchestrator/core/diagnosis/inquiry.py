@@ -11,7 +11,7 @@ from orchestrator.core.hosts.earlier_data import earlier_data_query
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import symptoms_query
-from orchestrator.core.hosts.vitals import vitals_query
+from orchestrator.core.hosts.vitals import Vitals, vitals_query
 from orchestrator.core.model.call import Script
 
 ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
@@ -36,6 +36,17 @@ def member_queries(clues: Clues) -> ComponentQueries:
     for name, facts in clues.masters.items():
         if usual and not facts.member.has_quorum:
             queries[name, etcd] = symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config or usual)
+    return queries
+
+
+def idle_member_queries(clues: Clues) -> ComponentQueries:
+    """Also ask about a serving member if it has no renewed lease: etcd's health check only reads."""
+    etcd = ControlPlaneComponent.ETCD
+    queries: ComponentQueries = {}
+    for name, facts in clues.roster.serving.items():
+        leases = clues.vitals.get(name, Vitals()).leases.values()
+        if False in leases and True not in leases:
+            queries[name, etcd] = symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config)
     return queries
 
 
@@ -71,7 +82,7 @@ def members_to_read(clues: Clues, state: ClusterState) -> list[str]:
             continue
         is_unexplained = member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
         is_suspect = symptoms.may_have_new_wal or not member.running
-        if is_unexplained and is_suspect:
+        if is_suspect and (is_unexplained or member.serves):
             hosts.append(member.host)
     return hosts
 

@@ -183,6 +183,10 @@ def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, 
     if member.serves and facts.volume.members_on_disk and vitals.has_wal is False:
         summary = "etcd runs on a WAL that was deleted, and would not start again on its data"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
+    symptoms = clues.etcd_symptoms(member.host)
+    if member.serves and symptoms and symptoms.has_new_wal:
+        summary = "etcd has lost its WAL and begun a new one, so that it ignores every write"
+        return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
     if facts.member.is_learner and facts.member.live and roster.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)

@@ -100,6 +100,14 @@ class Symptoms:
             return False
         return not self.wal.begun_s or self.wal.begun_s > self.database_born_s
 
+    @property
+    def has_new_wal(self) -> bool:
+        """Whether etcd has found no WAL and begun a new one. It then skips each write, as one that it has applied."""
+        reading = self.reading
+        if reading is None or reading.wal_damage:
+            return False
+        return self.may_have_new_wal and reading.wal_index < reading.applied_index
+
 
 def wal_directory(etcd: EtcdConfig) -> str:
     return etcd.wal_dir or f"{etcd.member_path}/wal"

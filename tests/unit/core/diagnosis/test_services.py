@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.diagnosis.assembly import assemble_state
-from orchestrator.core.diagnosis.inquiry import service_queries
+from orchestrator.core.diagnosis.inquiry import idle_member_queries, members_to_read, service_queries
 from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.hosts.api_trial import ApiTrial, Renewal, Reply, read_api_trial
 from orchestrator.core.hosts.kubelet import CONTROLLERS
-from orchestrator.core.hosts.symptoms import read_symptoms
+from orchestrator.core.hosts.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
 from orchestrator.core.hosts.vitals import read_vitals
 from tests.support.builders import altered, masters
 from tests.support.clues import ENDPOINT, TRIAL, clues, vitals
@@ -83,6 +83,19 @@ def test_endpoint_is_dead_only_if_no_master_reaches_it():
     assert faults({"endpoints": (silent,)}) == ["endpoint"]
     local = replace(ENDPOINT, url="https://127.0.0.1:8443")
     assert faults({"endpoints": (local,)}, endpoints=(replace(local, answers=False),)) == ["endpoint"]
+
+
+@pytest.mark.parametrize(("wal_index", "data"), [(7, "absent"), (500, "sound")])
+def test_member_that_reads_but_stores_nothing_has_its_wal_read(wal_index, data):
+    facts = masters(1, quorum=True)
+    assert not idle_member_queries(clues(facts))
+    idle = clues(facts, vitals=vitals(facts, leases=dict.fromkeys(CONTROLLERS, False)))
+    symptoms = Symptoms(has_database=True, database_born_s=1000, wal=WalFiles(True, 2000, 2000))
+    (key,) = idle_member_queries(idle)
+    idle = replace(idle, symptoms={key: symptoms})
+    assert members_to_read(idle, assemble_state(idle)) == ["master-1"]
+    read = replace(symptoms, reading=FileReading(applied_index=500, wal_index=wal_index))
+    assert assemble_state(replace(idle, symptoms={key: read})).members[0].data == data
 
 
 def test_slow_disk_is_blamed_instead_of_the_api_server():
