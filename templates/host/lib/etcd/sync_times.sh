@@ -14,11 +14,12 @@ reads_quickly() ( # A read that needs the quorum waits for the member's current 
 # unless it has had slow syncs, and these are either frequent or it is slow now.
 sync_times() (
     fetch_s=3
-    set -- $(sync_totals)
+    totals=$(sync_totals)
+    set -- $totals
     syncs=${1:-0} slow=${2:-0}
     [ "$slow" -ge 2 ] || exit 0
     if [ "$((slow * 100))" -lt "$syncs" ] && reads_quickly; then exit 0; fi
-    echo "$@"
+    echo "$totals"
     sleep 6
     sync_totals
 )
