@@ -36,6 +36,17 @@ def controller_pods(facts: HostFacts) -> Controllers:
     )
 
 
+def missing_etcd_fault(host: Host, facts: HostFacts, what: str) -> Finding:
+    """Return the blocker for a master on which nothing runs etcd."""
+    if any(pod.component for pod in facts.pods):
+        return config_fault(host, what)
+    remedy = (
+        "if the machine is empty, `join` it while the others have a quorum, or see `put-back`; "
+        "otherwise move its manifests back, or set `paths.manifests` in the inventory"
+    )
+    return config_fault(host, what, remedy)
+
+
 def config_fault(host: Host, what: str, remedy: str = "") -> Finding:
     """Return the blocker for a host whose configuration cannot be read or used."""
     return Finding(

@@ -66,7 +66,7 @@ class PodOrUnitEtcd(WithoutAgent):
         unit, files = service_name(host.units.etcd), manifest_names(host_facts.pods, ControlPlaneComponent.ETCD)
         if not common.has_usable_unit(host_facts, unit) and not files:
             what = f"no file in {host.paths.manifests} runs etcd, and there is no unit {unit}"
-            return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, what)))
+            return replace(host_facts, faults=(*host_facts.faults, common.missing_etcd_fault(host, host_facts, what)))
         if not common.has_usable_unit(host_facts, unit):
             return self.pod.add_facts(host, host_facts, facts)
         if files:

@@ -13,7 +13,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.common import config_fault, with_port
+from orchestrator.distros.common import config_fault, missing_etcd_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import (
     USED_ETCD_SETTINGS,
@@ -53,7 +53,7 @@ def read_member(
     etcd_pod = next((pod for pod in host_facts.pods if pod.component is ControlPlaneComponent.ETCD), None)
     if etcd_pod is None:
         what = f"no file in {host.paths.manifests} runs etcd"
-        return replace(host_facts, faults=(*host_facts.faults, config_fault(host, what)))
+        return replace(host_facts, faults=(*host_facts.faults, missing_etcd_fault(host, host_facts, what)))
     text, paths, files = manifest_texts(facts)[etcd_pod.path], host.paths, etcd_config_texts(facts)
     try:
         config = parse_manifest(

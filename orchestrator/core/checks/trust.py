@@ -126,11 +126,11 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
 
 
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
-    """Return the paths that these flags have in the API server's static pod."""
-    for pod in facts.pods:
-        if pod.component is ControlPlaneComponent.API_SERVER:
-            return [path for flag, path in pod.flags if flag in flags]
-    return []
+    """Return the paths that these flags of the host's API server name."""
+    server = host_settings(facts).components.get(API_SERVER)
+    if server is None:
+        return []
+    return [path for flag, path in server.flags or () if flag in flags]
 
 
 def _different_files(name: str, subject: str, groups: Sequence[Sequence[str]], files: Sequence[str]) -> Finding:

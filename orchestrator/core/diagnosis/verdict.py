@@ -150,7 +150,7 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     if lost := _hosts(member for member in state.members if member.is_lost):
         yield Verdict(Question.WHICH_NEW_MACHINE, lost)
     yield from _unexplained(state, state.own_services)
-    yield from _repair_harmful_defects(state)
+    yield from _repair_harmful(state.defects)
     step = Remedy.NONE if _is_all_confirmed(state) else Question.DOES_THE_REST_WORK
     yield Verdict(step, on_request=_requested_restore(state))
 
@@ -177,8 +177,8 @@ def _repairs(parts: Iterable[Member | Service]) -> Iterator[Verdict]:
     return (Verdict(Remedy.REPAIR, (part.host,), part.fault) for part in parts if part.fault and part.fault.has_repair)
 
 
-def _repair_harmful_defects(state: ClusterState) -> Iterator[Verdict]:
-    for defect in state.defects:
+def _repair_harmful(defects: Iterable[Defect]) -> Iterator[Verdict]:
+    for defect in defects:
         if defect.weight is Weight.HARMFUL:
             yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
 
@@ -258,7 +258,7 @@ def _replace_members(state: ClusterState) -> Iterator[Verdict]:
         yield from (Verdict(Remedy.REMOVE_MEMBER, (other.host,)) for other in down if other is not member)
         # Either would make `join` refuse.
         yield from _repairs([member])
-        yield from _repair_harmful_defects(state)
+        yield from _repair_harmful(defect for defect in state.defects if defect.finding in state.blockers)
         yield Verdict(Remedy.JOIN, (member.host,), disables_auth=state.auth_blocks_join)
 
 

@@ -111,7 +111,7 @@ def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]
             groups.setdefault(part.fault.summary, {})[part.host] = part.fault
     if cause := verdict.cause:
         own = groups.pop(cause.summary, {}) | dict.fromkeys(verdict.hosts, cause)
-        for defect in state.defects:
+        for defect in state.defects:  # a check may report the same on several hosts
             if defect.cause == cause:
                 own |= dict.fromkeys(defect.hosts, cause)
         if not (state.loss and cause == state.loss.repair):  # the conclusion has said that one

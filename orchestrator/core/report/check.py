@@ -91,6 +91,8 @@ class CheckResult(Suggesting):
             return is_of_certificates and self._is_told(ServiceKind.CERTIFICATES, finding)
         if finding.name in ("kubelet-down", "runtime-down"):
             return self._is_told(ServiceKind.KUBELET, finding)
+        if finding.name == "static-pod-missing":
+            return any(member.is_empty and member.host == finding.host for member in self.diagnosis.state.members)
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)
         return finding.name in _IN_TABLE

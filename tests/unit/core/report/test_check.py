@@ -1,0 +1,60 @@
+"""The findings, the error and the fleet's word agree with the verdict."""
+
+import pytest
+
+from orchestrator.app.fleet.actions import check_outcome
+from orchestrator.app.fleet.dispatch import fleet_error
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.findings import cause_findings
+from orchestrator.core.model.finding import block, unchecked, warn
+from orchestrator.core.report.check import CheckResult, blocker_error, health_error
+from orchestrator.core.report.fleet import ClusterResult
+from tests.support.builders import inventory, masters
+from tests.support.clues import clues
+
+SERVING = masters(quorum=True)
+SITUATIONS = {
+    "fine": clues(SERVING),
+    "too large to compare": clues(SERVING, comparison=[unchecked("data-differs", "", "too large", "")]),
+    "untested": clues(SERVING, vitals={}),
+    "down": clues(masters()),
+    "lost": clues({"master-1": masters()["master-1"]}, inventory().leave_out(["master-2", "master-3"])),
+    "asked about a restore": clues(SERVING, snapshot="a.db"),
+}
+
+
+def checked(situation, *findings):
+    diagnosis = diagnose(SITUATIONS[situation], findings)
+    return CheckResult((*cause_findings(diagnosis.state), *findings), tuple(SERVING), diagnosis)
+
+
+@pytest.mark.parametrize(
+    ("situation", "is_shown"), [("fine", False), ("down", False), ("lost", True), ("asked about a restore", True)]
+)
+def test_warning_about_a_restore_is_printed_only_with_one(situation, is_shown):
+    warning = warn("no-bump", "master-1", "the tool cannot bump", "")
+    result = checked(situation, warning)
+    assert result.further_findings == ([warning] if is_shown else [])
+    assert warning in result.document().findings
+
+
+@pytest.mark.parametrize(
+    ("situation", "words"),
+    [("fine", "no restore is needed today"), ("down", "follow the verdict"), ("lost", "a restore is blocked")],
+)
+def test_error_agrees_with_the_verdict(situation, words):
+    error = blocker_error(checked(situation, block("volumes-policy", "", "not set", "")).diagnosis)
+    assert words in error.message
+    assert error.exit_code == 3
+
+
+@pytest.mark.parametrize(
+    ("situation", "word"),
+    [("fine", "good"), ("too large to compare", "good"), ("untested", "unconfirmed"), ("down", "unhealthy")],
+)
+def test_poor_health_fails_only_on_request(situation, word):
+    result = checked(situation)
+    verdict = check_outcome(result).verdict
+    assert verdict == word
+    assert fleet_error([ClusterResult(cluster="a", inventory="a.yml", what="", verdict=verdict)]) is None
+    assert (health_error(result.diagnosis) is None) == (word == "good")
